@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import os
 import random
+import secrets
+import tempfile
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from datetime import timedelta
 from pathlib import Path
 from statistics import quantiles
@@ -93,7 +95,11 @@ def _measure(pipeline: Pipeline, windows: int, rounds: int) -> dict[str, list[fl
     """Percentiles in ms by kind of question."""
     found = {}
     listener = listen("127.0.0.1", 0)
-    with Server(application(Answers(pipeline)), [listener], max_connections=8), requests.Session() as session:
+    with tempfile.NamedTemporaryFile("w") as token_file, requests.Session() as session, ExitStack() as serving:
+        print(token := secrets.token_urlsafe(), file=token_file, flush=True)
+        session.headers["Authorization"] = f"Bearer {token}"
+        app = application(Answers(pipeline), Path(token_file.name))
+        serving.enter_context(Server(app, [listener], max_connections=8))
         for name, question in _questions(random.Random(2), windows).items():
             times: list[float] = []
             while len(times) < rounds and (len(times) < 5 or sum(times) < _COSTLY_S * 1000):

@@ -81,6 +81,8 @@ def latency(on: Stage, seconds: int) -> None:
         pipeline, file = on.pipeline(name, _LIVE.format(name=name) + "".join(aggregates))
     probes, seen = round((_WARM_UP_S + seconds) / _STEP_S), list[float]()
     with _job(on, pipeline, file), _view(on, file) as url, ThreadPoolExecutor(1) as thread, requests.Session() as http:
+        token = file.with_name(f"{name}.token").read_text(encoding="utf-8").strip()
+        http.headers["Authorization"] = f"Bearer {token}"
         asked = f"{url}/v1/tokens_0?open=true&key=subject=probe"
         wait_until(lambda: http.get(asked, timeout=15).json().get("as_of", {}).get("complete_until"), 60, "the view")
 

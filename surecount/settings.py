@@ -557,14 +557,14 @@ class View(TypedDict, total=False):
     probe_every: str
     """Time between two attempts to reach a database that is down. (100 ms to 1 h)"""
     token_file: str | PathLike[str] | None
-    """File that holds the bearer token of HTTP queries. Without it, only this machine may ask."""
+    """File that holds the bearer token of HTTP queries. A missing one is created. Default: `NAME.token`, in the place
+    of the default database."""
     totals_token_file: str | PathLike[str] | None
     """File that holds a second bearer token. It reads totals, and neither the records behind them nor rejects."""
     explain: bool
     """Whether HTTP and the page list the records behind a number. The view then reads the raw topics."""
-    raw_values: bool | None
-    """Whether such a list has whole records, and not only their ids, keys and measured fields. Default: only without
-    `token_file`."""
+    raw_values: bool
+    """Whether such a list has whole records, and not only their ids, keys and measured fields."""
 
 
 class PipelineSettings(TypedDict, total=False):

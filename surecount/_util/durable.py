@@ -5,9 +5,10 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from functools import partial
 from pathlib import Path
 from typing import BinaryIO
+
+from surecount._util import private
 
 
 @contextmanager
@@ -15,16 +16,15 @@ def replacing(
     path: Path,
     *,
     draft: Path | None = None,
-    mode: int = 0o666,
     rename: Callable[[Path, Path], object] = Path.replace,
 ) -> Iterator[BinaryIO]:
-    """Yield a draft to write. Then sync it, rename it to ``path``, and sync the folder. Raises OSError.
+    """Yield a private draft to write. Then sync it, rename it to ``path``, and sync the folder. Raises OSError.
 
     The draft is ``path`` with the ending ``.new``. If several processes write one path, each must name its own.
     """
     draft = draft or path.with_name(f"{path.name}.new")
     try:
-        with open(draft, "wb", opener=partial(os.open, mode=mode)) as file:
+        with open(draft, "wb", opener=private.opener) as file:
             yield file
             file.flush()
             os.fsync(file.fileno())

@@ -19,6 +19,7 @@ from surecount.answers.view.stores import Filling, members
 from surecount.cli import demo_spool
 from surecount.cli.audit import run_audit
 from surecount.cli.console import err, marked, out
+from surecount.cli.login import print_link
 from surecount.cli.stack import start
 from surecount.cli.view import serving
 from surecount.cli.watch import Watch, show
@@ -58,7 +59,7 @@ def demo(
         start(stack, brokers=1, taskmanagers=1, slots=2, kafka_port=0, flink_port=0)
         file = _pipeline_file(folder, stack)
         pipeline = config.load(file)
-        with _page(pipeline, stack) if keep else nullcontext():
+        with _page(pipeline, file, stack) if keep else nullcontext():
             flink = _submit(stack, pipeline, file)
             if spool:
                 demo_spool.run(stack, pipeline, flink, folder)
@@ -80,14 +81,15 @@ def demo(
 
 
 @contextmanager
-def _page(pipeline: Pipeline, stack: Stack) -> Iterator[None]:
+def _page(pipeline: Pipeline, file: Path, stack: Stack) -> Iterator[None]:
     """Fill a database from the results, and serve a page."""
     topics.ensure_outputs(pipeline)
     with (
-        serving(pipeline, "127.0.0.1:0", Flink(stack.flink_url)) as url,
+        serving(pipeline, file, "127.0.0.1:0", Flink(stack.flink_url)) as (url, token_file),
         Filling(pipeline, members(pipeline), lambda text: err.print(text, soft_wrap=True)),
     ):
-        out.print(marked("✓", "green", f"page at {url}"))
+        out.print(marked("✓", "green", f"page at {url}, its token is in {token_file}"))
+        print_link(url, token_file)
         yield
 
 
@@ -110,7 +112,7 @@ def _pipeline_file(folder: Path, stack: Stack) -> Path:
     text = (EXAMPLES / "shop.toml").read_text(encoding="utf-8")
     servers = tomllib.loads(text)["kafka"]["bootstrap_servers"]
     file = folder / "shop.toml"
-    view = f'\n[view]\nstore = "sqlite:///{folder}/shop.db"\n'
+    view = f'\n[view]\nstore = "sqlite:///{folder}/shop.db"\ntoken_file = "{folder}/shop.token"\n'
     file.write_text(text.replace(servers, stack.bootstrap_servers) + view, encoding="utf-8")
     return file
 

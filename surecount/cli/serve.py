@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import secrets
 import sys
 from contextlib import ExitStack
 from pathlib import Path
@@ -12,9 +11,10 @@ from typing import Annotated
 import typer
 
 from surecount._util import http_server
+from surecount.answers.view.access import ensure_token
 from surecount.cli.audit_runner import Parallelism
 from surecount.cli.console import FLINK_VARIABLE, Directory, FlinkUrl, PipelineFile, listen_address, out
-from surecount.cluster.flink.storage import Folder
+from surecount.cli.login import print_link
 from surecount.cluster.local.parts import keep_running
 from surecount.cluster.local.processes import owner_of_port
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY
@@ -51,7 +51,7 @@ def serve(
 
     Each part is a process. One that ends starts again, after a pause of 1 to 60 s. All end with this command.
 
-    If the file that view.token_file names does not exist, it is created with a random token.
+    The page and the API need a token, which is made at the first start. A terminal shows a link with it.
     """
     loaded, parts = opening.load(pipeline, directory, flink), _chosen(without or [])
     if sample is not None and not 0 < sample <= 1:
@@ -62,8 +62,8 @@ def serve(
         if "monitor" in parts:
             metrics = _reserve("--metrics", metrics, ports)
         if "view" in parts:
-            _ensure_token(loaded.view.token_file, listen)
             listen = _reserve("--listen", listen, ports)
+            print_link(f"http://{listen}", ensure_token(loaded, pipeline))  # the view itself writes to a pipe
     audits = state or (directory / "audit" if "audit" in parts else None)
     options = {
         "view": _options(listen=listen, audit=audits),
@@ -98,21 +98,3 @@ def _reserve(option: str, address: str, ports: ExitStack) -> str:
         by = f", by {holder}" if (holder := owner_of_port(port)) else ""
         raise SurecountError(f"{option} {address}: {error.strerror}{by}", "choose another address") from error
     return f"{address.rpartition(':')[0]}:{socket.getsockname()[1]}"
-
-
-def _ensure_token(token_file: str | None, listen: str) -> None:
-    """Create a missing token. Raises SurecountError if other machines could read without one."""
-    if token_file is None:
-        if listen_address(listen)[0] not in http_server.LOCAL:
-            hint = "set view.token_file, or listen at 127.0.0.1"
-            raise SurecountError(f"--listen {listen}: other machines could read all results", hint)
-        return
-    file = Path(os.path.expandvars(token_file)).absolute()
-    if os.access(file, os.R_OK):
-        return
-    token = f"{secrets.token_urlsafe()}\n".encode()
-    if not (os.access(file.parent, os.W_OK) and Folder(file.parent.as_uri()).create(file.name, token)):
-        raise SurecountError(
-            f"view.token_file: {file} can be neither read nor created", "check the path and its rights"
-        )
-    out.print(f"wrote a new token to {file}", soft_wrap=True)

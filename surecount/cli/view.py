@@ -13,12 +13,14 @@ import typer
 from surecount._util import clock
 from surecount._util.wording import plural
 from surecount.answers.view import places
+from surecount.answers.view.access import ensure_token
 from surecount.answers.view.answers import Answers
 from surecount.answers.view.fill import check_rebuild, fill_once, rebuild
 from surecount.answers.view.stores import Filling, Member, members
 from surecount.cli.console import Directory, FlinkUrl, PipelineFile, err, listen_address, out
 from surecount.cli.deadline import ending_within
 from surecount.cli.generations import each_generation, followed
+from surecount.cli.login import print_link
 from surecount.cli.notes import print_note
 from surecount.cli.page_health import Health
 from surecount.cluster.flink.rest import Flink
@@ -63,7 +65,8 @@ def view(
     The table `view` of the pipeline file names the database: SQLite or PostgreSQL. Each window has its corrections
     and adjustments added, exactly once, whatever is killed. Several views of one pipeline share the work.
 
-    With --listen, it serves a page and an HTTP API. The page shows the jobs of the local stack, or of --flink.
+    With --listen, it serves a page and an HTTP API, which need a token. The page shows the jobs of the local stack,
+    or of --flink.
     """
     loaded = places.located(opening.load(pipeline, directory, flink), pipeline, above=False)
     if unknown := [code for code in accept or () if code != _GONE]:
@@ -91,9 +94,12 @@ def view(
             with ExitStack() as running:
                 stores = members(present, tell)
                 if listen is not None:
-                    url = running.enter_context(serving(present, listen, _flink(directory, flink), audits))
+                    page = serving(present, pipeline, listen, _flink(directory, flink), audits)
+                    url, token_file = running.enter_context(page)
                     listen = f"{listen.rpartition(':')[0]}:{url.rpartition(':')[2]}"  # the same port after a switch
                     out.print(f"page at {url}, API at {url}/v1", soft_wrap=True)
+                    out.print(f"its token is in {token_file}", soft_wrap=True)
+                    print_link(url, token_file)
                 filling = running.enter_context(Filling(present, stores, tell))
                 for member in stores:
                     out.print(f"filling {member.database}", soft_wrap=True)
@@ -181,25 +187,24 @@ def _flink(directory: Path, flink: str | None) -> Flink | None:
 
 
 @contextmanager
-def serving(pipeline: Pipeline, listen: str, flink: Flink | None, audits: Path | None = None) -> Iterator[str]:
-    """Serve the page and the API until the end of the block. Yields the address."""
+def serving(
+    pipeline: Pipeline, file: Path, listen: str, flink: Flink | None, audits: Path | None = None
+) -> Iterator[tuple[str, Path]]:
+    """Serve the page and the API of a pipeline ``file`` within the block. Yields the address and the token's file."""
     # A view without a page needs no web server.
     from surecount._util import http_server
     from surecount.answers.view.server import application
 
     host, port = listen_address(listen)
-    if host not in http_server.LOCAL and pipeline.view.token_file is None:
-        raise SurecountError(
-            f"--listen {listen}: other machines could read all results", "set view.token_file, or listen at 127.0.0.1"
-        )
+    token_file = ensure_token(pipeline, file)
     health = dict if flink is None else Health(pipeline, flink, audits)
-    app = application(Answers(pipeline), health, partial(_history, pipeline, flink))
+    app = application(Answers(pipeline), token_file, health, partial(_history, pipeline, flink))
     try:
         listener = http_server.listen(host, port)
     except OSError as error:
         raise SurecountError(f"--listen {listen}: {error.strerror}", "choose another address") from error
     with http_server.Server(app, [listener], _MOST_CONNECTIONS):
-        yield listener.url
+        yield listener.url, token_file
 
 
 def _history(pipeline: Pipeline, flink: Flink | None) -> Mapping[str, Any]:

@@ -8,17 +8,21 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
+from functools import cache
+from pathlib import Path
 from typing import Any
 
 import requests
+from starlette.applications import Starlette
 
+from surecount._util import temporary
 from surecount._util.http_server import Server, listen
 from surecount.answers.view.answers import Answers
 from surecount.answers.view.database import Database
 from surecount.answers.view.fill import _sample, shapes
 from surecount.answers.view.positions import Position
 from surecount.answers.view.records import Batch
-from surecount.answers.view.server import application
+from surecount.answers.view.server import About, application
 from surecount.answers.view.store import Store
 from surecount.feed.rejects.reading import Reject
 from surecount.model import config
@@ -110,12 +114,30 @@ SOME = [
 """Two days of ada, three hours of bob, and a correction."""
 
 
+TOKEN = "made-up-token"
+LOGIN = {"Authorization": f"Bearer {TOKEN}"}
+
+
+@cache
+def _folder_with_token() -> temporary.Folder:
+    folder = temporary.Folder("token")
+    (folder.path / "token").write_text(TOKEN)
+    return folder
+
+
+def app_of(pipeline: Pipeline, about: About = dict) -> Starlette:
+    """The view's application. Unless the pipeline names a file, its token is :data:`TOKEN`."""
+    token_file = Path(pipeline.view.token_file or _folder_with_token().path / "token")
+    return application(Answers(pipeline), token_file, about)
+
+
 @contextmanager
 def served(pipeline: Pipeline) -> Iterator[str]:
     listener = listen("127.0.0.1", 0)
-    with Server(application(Answers(pipeline)), [listener], max_connections=64):
+    with Server(app_of(pipeline), [listener], max_connections=64):
         yield listener.url
 
 
-def get(url: str, **how: Any) -> requests.Response:
-    return requests.get(url, timeout=20, **how)
+def get(url: str, headers: Mapping[str, Any] | None = None, **how: Any) -> requests.Response:
+    """Ask with :data:`TOKEN`, unless ``headers`` have another Authorization, or None for it."""
+    return requests.get(url, timeout=20, headers={**LOGIN, **(headers or {})}, **how)

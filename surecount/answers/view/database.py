@@ -17,7 +17,7 @@ import psycopg
 from sqlalchemy import Connection, Engine, NullPool, create_engine, event
 from sqlalchemy.exc import DisconnectionError, SQLAlchemyError
 
-from surecount._util import clock, text_files
+from surecount._util import clock, private, text_files
 from surecount.answers.view.places import url_of
 from surecount.answers.view.sqlite_functions import register
 from surecount.errors import SurecountError
@@ -200,6 +200,9 @@ class Database:
         mode = "rw" if self._read_only else "rwc"
 
         def connect() -> sqlite3.Connection:
+            if not self._read_only:
+                with suppress(OSError):  # SQLite then says what is wrong
+                    private.make_file(path)  # its other files get the mode of this one
             connection = sqlite3.connect(
                 f"file:{quote(str(path))}?mode={mode}", uri=True, timeout=_CONNECT_S, isolation_level=None,
                 check_same_thread=False,

@@ -27,12 +27,6 @@ class ForbiddenError(SurecountError):
     """The pipeline file or Kafka does not let the view answer a question."""
 
 
-def shows_values(pipeline: Pipeline) -> bool:
-    """Whether answers have whole records. A token was handed out for totals, so by default it does not open these."""
-    view = pipeline.view
-    return view.token_file is None if view.raw_values is None else view.raw_values
-
-
 def check_enabled(pipeline: Pipeline) -> None:
     """Raise ForbiddenError if the view is not to list records."""
     if not pipeline.view.explain:
@@ -66,7 +60,7 @@ def explained(pipeline: Pipeline, query: Query, written_keys: Sequence[str], his
         if error.exit_code == 2:
             raise BadQueryError(error.message, error.hint) from None
         raise
-    if not shows_values(pipeline):
+    if not pipeline.view.raw_values:
         for record in answer["records"]:
             del record["value"]
     return answer

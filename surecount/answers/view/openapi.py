@@ -120,7 +120,7 @@ def document(pipeline: Pipeline) -> dict[str, Any]:
         "info": {"title": f"surecount: {pipeline.name}", "version": __version__},
         "paths": paths,
         "components": {"securitySchemes": {"token": {"type": "http", "scheme": "bearer"}}},
-        "security": [{"token": []}] if pipeline.view.token_file else [],
+        "security": [{"token": []}],
     }
 
 

@@ -17,13 +17,10 @@ from typing import Any
 
 from starlette.applications import Starlette
 from starlette.concurrency import run_in_threadpool
-from starlette.middleware import Middleware
-from starlette.middleware.trustedhost import TrustedHostMiddleware
 from starlette.requests import Request
 from starlette.responses import FileResponse, Response
 from starlette.routing import Route
 
-from surecount._util.http_server import LOCAL
 from surecount._util.spreadsheet import csv_line
 from surecount.answers.view import queries
 from surecount.answers.view.answers import Answer, Answers, AsOf, NotYetError
@@ -92,12 +89,12 @@ _STATUS: tuple[tuple[type[SurecountError], int], ...] = (
 )
 
 
-def application(answers: Answers, about: About = dict, read_history: ReadHistory = dict) -> Starlette:
-    """Make the ASGI application of a pipeline. Without a token, it answers to names of this machine only."""
+def application(answers: Answers, token_file: Path, about: About = dict, read_history: ReadHistory = dict) -> Starlette:
+    """Make the ASGI application of a pipeline. Only the page's own files, which have no data, need no token."""
     pipeline = answers.pipeline
-    token_file, totals_file = pipeline.view.token_file, pipeline.view.totals_token_file
+    totals_file = pipeline.view.totals_token_file
     # Also an error now, and not at the first request, if a file cannot be read.
-    if _token(token_file) == _token(totals_file) is not None:
+    if _token(token_file) == _token(totals_file):
         raise SurecountError("view.token_file and view.totals_token_file hold the same token", "change one of them")
 
     def guarded(work: Callable[[Request], Response]) -> Callable[[Request], Awaitable[Response]]:
@@ -186,11 +183,7 @@ def application(answers: Answers, about: About = dict, read_history: ReadHistory
         Route("/v1/{aggregate}/explain", guarded(explain)),
         *(Route(path, file) for path in _FILES),
     ]
-    # A web page could otherwise let its own name point to this machine, and read the answers.
-    hosts = (
-        [] if token_file else [Middleware(TrustedHostMiddleware, allowed_hosts=[*LOCAL, "[::1]"], www_redirect=False)]
-    )
-    return Starlette(routes=routes, middleware=hosts)
+    return Starlette(routes=routes)
 
 
 def _described(aggregate: Aggregate, running_ms: int | None = None) -> dict[str, Any]:
@@ -241,8 +234,8 @@ def _csv(ask: Callable[[queries.Query], Answer], query: queries.Query, *, adjust
     return Response(text, headers=_HEADERS | headers, media_type="text/csv")
 
 
-def _token(file: str | None) -> bytes | None:
-    text = secret(file, None)
+def _token(file: Path | str | None) -> bytes | None:
+    text = None if file is None else secret(str(file), None)
     return None if text is None else text.encode()
 
 
@@ -255,11 +248,14 @@ def _check_token(request: Request, token: bytes | None, totals_token: bytes | No
         sent = sent.removeprefix(BOM_UTF8)  # a client that reads the token's file may send its mark
         return wanted is not None and hmac.compare_digest(sent, wanted) and scheme.lower() == "bearer"
 
-    if token is None or has(token):
+    if has(token):
         return True
     if has(totals_token):
         return False
-    raise _DeniedError("the request needs a valid token", "send the header Authorization: Bearer TOKEN")
+    raise _DeniedError(
+        "the request needs a valid token",
+        "send the header Authorization: Bearer TOKEN; the view names the token's file when it starts",
+    )
 
 
 def _parse(answers: Answers, request: Request, *, without: Collection[str] = (), limit: int = 1_000) -> queries.Query:

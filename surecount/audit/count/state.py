@@ -15,6 +15,7 @@ from typing import IO, Any
 import orjson
 import pyarrow as pa
 
+from surecount._util import private
 from surecount._util.versions import version_of
 from surecount.audit.count import migrations
 from surecount.audit.count.durable import read_table, replace_file, unusable, write_table
@@ -165,8 +166,8 @@ class Store:
         """The bytes of the state that was saved last, before compression and without its sets."""
         self._values = ValueLog(self.file("values"))
         try:
-            folder.mkdir(parents=True, exist_ok=True)
-            self._lock = (folder / f"{name}.lock").open("wb")
+            private.make_folder(folder)
+            self._lock = open(folder / f"{name}.lock", "wb", opener=private.opener)  # noqa: SIM115
             fcntl.flock(self._lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError as error:
             raise SurecountError(

@@ -15,6 +15,7 @@ from typing import IO, NamedTuple
 
 import pyarrow as pa
 
+from surecount._util import private
 from surecount._util.durable import sync
 from surecount.audit.count.durable import read_table, unusable, write_table
 
@@ -81,7 +82,7 @@ class ValueLog:
 
     def _begin(self, sets: Mapping[str, pa.Table]) -> Extent:
         number = max(self._numbers(), default=0) + 1
-        self._path(number).touch()
+        private.make_file(self._path(number))
         sync(self._folder)
         return self._append(Extent(number), sets)
 

@@ -12,6 +12,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from surecount._util import private
 from surecount._util.durable import sync
 from surecount._util.versions import version_of
 from surecount.audit.count.durable import replace_file, unusable
@@ -103,7 +104,7 @@ class Shelf:
     def _write(self, name: str, content: bytes) -> None:
         try:
             if not self.folder.is_dir():
-                self.folder.mkdir()
+                private.make_folder(self.folder)
                 sync(self.folder.parent)
         except OSError as error:
             raise unusable(self.folder, error) from error

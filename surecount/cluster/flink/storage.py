@@ -15,6 +15,7 @@ from uuid import uuid4
 from pyarrow import ArrowException, fs
 
 from surecount._util.durable import replacing, sync
+from surecount._util.private import make_file, make_folder
 from surecount.cluster.flink import agreement, s3
 from surecount.cluster.flink.outages import OutageError, repeatable
 from surecount.errors import DeniedError, SurecountError
@@ -160,9 +161,9 @@ class Folder:
                     return agreement.create(objects, name, content)
                 objects.put(name, content)  # an object appears whole, or not at all
                 return True
-            system.create_dir(path)
             if isinstance(system, fs.LocalFileSystem):
                 return _put_locally(Path(path), draft, name, content, only_new=only_new)
+            system.create_dir(path)
             if only_new and _exists(system, f"{path}/{name}"):
                 return False
             with system.open_output_stream(f"{path}/{draft}") as stream:
@@ -192,12 +193,13 @@ class Folder:
         target, target_path = to._system()
         draft = f"{target_path}/{_draft_name(name)}"
         try:
-            if target.type_name != "s3":  # which has no folders, and may deny the markers that Arrow writes for them
+            if private and isinstance(target, fs.LocalFileSystem):
+                make_folder(Path(target_path))
+                make_file(Path(draft))
+            elif target.type_name != "s3":  # which has no folders, and may deny the markers that Arrow writes for them
                 target.create_dir(target_path)
             elif (system.get_file_info(f"{path}/{name}").size or 0) > _MAX_RENAMED_BYTES:
                 draft = f"{target_path}/{name}"
-            if private and isinstance(target, fs.LocalFileSystem):
-                os.close(os.open(draft, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600))
             fs.copy_files(f"{path}/{name}", draft, source_filesystem=system, destination_filesystem=target)
             if isinstance(target, fs.LocalFileSystem):
                 sync(Path(draft))
@@ -341,9 +343,10 @@ def _exists(system: Any, path: str) -> bool:
 
 def _put_locally(folder: Path, draft: str, name: str, content: bytes, *, only_new: bool) -> bool:
     """Write and sync a draft, then rename it. Returns False if ``only_new`` and the file exists."""
+    make_folder(folder)
     rename = _link if only_new else Path.replace
     try:
-        with replacing(folder / name, draft=folder / draft, mode=0o600, rename=rename) as file:
+        with replacing(folder / name, draft=folder / draft, rename=rename) as file:
             file.write(content)
     except FileExistsError:
         return False

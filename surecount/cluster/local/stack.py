@@ -18,7 +18,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from types import MappingProxyType
 
-from surecount._util import clock
+from surecount._util import clock, private
 from surecount._util.places import PROJECT
 from surecount._util.waiting import wait_until
 from surecount.cluster.local import processes, python_workers
@@ -208,7 +208,10 @@ class Stack:
             check_secure(self.directory)
         self._check_directory()
         try:
-            self.directory.mkdir(parents=True, exist_ok=True)
+            private.make_folder(self.directory)
+            # Kafka and Flink write records, snapshots and logs by the umask, so an existing folder is closed, too.
+            if self.directory.stat().st_uid == os.geteuid():
+                self.directory.chmod(private.FOLDER_MODE)
         except OSError as error:
             raise SurecountError(f"{self.directory}: {error.strerror}", "choose another --dir") from error
         check_disk(self.directory)

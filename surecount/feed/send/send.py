@@ -13,7 +13,7 @@ from pathlib import Path
 
 from pydantic import TypeAdapter, ValidationError
 
-from surecount._util import clock
+from surecount._util import clock, private
 from surecount._util.wording import plural
 from surecount.cluster.kafka import topics
 from surecount.cluster.kafka.positioned_producer import (
@@ -442,7 +442,7 @@ def write_rest(path: Path, lines: Iterable[bytes | None]) -> Path:
     for number in count(1):
         rest = path if number == 1 else path.with_name(f"{path.name}.{number}")
         try:
-            with rest.open("xb") as file:
+            with open(rest, "xb", opener=private.opener) as file:
                 file.writelines(line for line in lines if line)
                 file.flush()
                 os.fsync(file.fileno())

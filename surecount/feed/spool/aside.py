@@ -9,6 +9,7 @@ from typing import Any
 
 import orjson
 
+from surecount._util import private
 from surecount._util.durable import sync
 from surecount.feed.spool.events import Event
 from surecount.feed.spool.folder import Folder, read_json, write_json
@@ -42,7 +43,7 @@ class Aside:
         if content["first"] in self._firsts:
             return
         is_new = not self._file.exists()
-        with self._file.open("ab") as file:
+        with open(self._file, "ab", opener=private.opener) as file:
             # The last line may be half written.
             file.write(b"\n" * (file.tell() > 0) + orjson.dumps(content))
             file.flush()

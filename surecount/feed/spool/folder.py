@@ -26,6 +26,7 @@ from typing import Any
 import orjson
 from xxhash import xxh3_64_hexdigest
 
+from surecount._util import private
 from surecount._util.durable import replacing, sync
 from surecount._util.versions import version_of
 from surecount.errors import SurecountError
@@ -73,7 +74,8 @@ class Folder:
         """Create the folder if it is missing, for this user only, and wait until the disk has its name."""
         new = [path for path in (self.path, *self.path.parents) if not path.exists()]
         try:
-            self.segments_path.mkdir(mode=0o700, parents=True, exist_ok=True)
+            private.make_folder(self.path)
+            private.make_folder(self.segments_path)
             for path in new:
                 sync(path.parent)
         except OSError as error:
@@ -175,7 +177,7 @@ class Folder:
     def set_aside(self, name: str, data: bytes) -> Path:
         """Keep a copy of damaged bytes, and return its file."""
         copies = self.path / "damaged"
-        copies.mkdir(mode=0o700, exist_ok=True)
+        private.make_folder(copies)
         file = copies / name
         file.write_bytes(data)
         return file

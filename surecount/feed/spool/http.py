@@ -43,6 +43,8 @@ _LARGE_BYTES = 128 << 10
 _RETRY_S = 5
 _HEALTH = "/healthz"
 """Needs no token."""
+_OF_PROXIES = (b"forwarded", b"x-forwarded-", b"x-real-ip", b"via")
+"""How the names of the headers begin that a proxy adds."""
 
 
 class _GoneError(Exception):
@@ -76,7 +78,8 @@ class Application:
         whole = False
         try:
             headers: dict[bytes, bytes] = dict(scope["headers"])
-            if not self._has_tokens and path not in ("/events", _HEALTH):
+            if not self._has_tokens and path != _HEALTH:
+                _check_direct(scope, headers)
                 _check_host(scope, headers)
             if path != _HEALTH:
                 self._tokens.check(headers.get(b"authorization", b""))
@@ -196,8 +199,22 @@ class _Answers:
                 future.set_result(answer)
 
 
+def _check_direct(scope: Message, headers: Mapping[bytes, bytes]) -> None:
+    """Raise RequestError for a request that a proxy has forwarded. It comes from this machine, but anybody sent it."""
+    signs = [f"the header {name[:100].decode('latin-1')}" for name in headers if name.startswith(_OF_PROXIES)]
+    # By default, nginx adds no header, and sends its target as Host. Only its version of HTTP tells it from a client.
+    if scope.get("http_version") == "1.0":
+        signs.append("HTTP/1.0")
+    if signs:
+        raise RequestError(
+            f"without a token, a request from a proxy is refused, and this one has {signs[0]}",
+            "set spool.token_file, and send a token",
+            403,
+        )
+
+
 def _check_host(scope: Message, headers: Mapping[bytes, bytes]) -> None:
-    """Raise RequestError for a foreign name. Only that tells a web page's GET from a program's; its POST has Origin.
+    """Raise RequestError for a foreign name. A web page's GET has one, and so has a proxy that keeps the Host.
 
     No web page reaches a Unix socket, or has the certificate for HTTPS.
     """

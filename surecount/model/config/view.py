@@ -76,14 +76,14 @@ class View(Store):
     probe_every: duration("100 ms", "1 h") = 5_000  # type: ignore[valid-type]
     """Time between two attempts to reach a database that is down."""
     token_file: FilePath | None = None
-    """File that holds the bearer token of HTTP queries. Without it, only this machine may ask."""
+    """File that holds the bearer token of HTTP queries. A missing one is created. Default: `NAME.token`, in the
+    place of the default database."""
     totals_token_file: FilePath | None = None
     """File that holds a second bearer token. It reads totals, and neither the records behind them nor rejects."""
     explain: bool = True
     """Whether HTTP and the page list the records behind a number. The view then reads the raw topics."""
-    raw_values: bool | None = None
-    """Whether such a list has whole records, and not only their ids, keys and measured fields. Default: only without
-    `token_file`."""
+    raw_values: bool = False
+    """Whether such a list has whole records, and not only their ids, keys and measured fields."""
 
     @model_validator(mode="before")
     @classmethod
@@ -97,6 +97,6 @@ class View(Store):
     def _two_stores(self) -> Self:
         if self.alternate is not None and self.alternate.store in (None, self.store):
             raise ValueError("alternate.store must name another database than store")
-        if self.totals_token_file is not None and self.token_file in (None, self.totals_token_file):
-            raise ValueError("totals_token_file needs token_file, with another token")
+        if self.totals_token_file is not None and self.token_file == self.totals_token_file:
+            raise ValueError("totals_token_file needs another token than token_file")
         return self

@@ -20,6 +20,7 @@ from playwright.sync_api import Browser, Locator, Page, expect
 
 from surecount._util.http_server import Server, listen
 from surecount._util.waiting import wait_until
+from surecount.answers.view.access import login_link
 from surecount.answers.view.answers import Answers
 from surecount.answers.view.database import Database
 from surecount.answers.view.fill import fill_once, shapes
@@ -38,7 +39,7 @@ from surecount.operate.doctor.ask_kafka import settings_of
 from surecount.operate.doctor.facts import Facts
 from tests.support import healthy_pipeline as healthy
 from tests.support.chromium import PHONE, SCREEN, cut_off, is_light, running_chromium
-from tests.support.filled_view import fill, get, result, served, shop
+from tests.support.filled_view import TOKEN, app_of, fill, get, result, served, shop
 from tests.support.installed import needs_chromium
 from tests.support.measured_view import encoded, event, output
 from tests.support.pipelines import KEPT_LOGS, keep_forever, read_committed
@@ -118,7 +119,7 @@ def opened(browser: Browser, pipeline: Pipeline, facts: Facts = healthy.FACTS, *
 
     listener = listen("127.0.0.1", 0)
     with (
-        Server(application(Answers(pipeline), health), [listener], max_connections=64),
+        Server(app_of(pipeline, health), [listener], max_connections=64),
         browser.new_context(**{"viewport": SCREEN, **how}) as context,
     ):
         address, requests, errors = f"{listener.url}/", list[str](), list[str]()
@@ -127,7 +128,7 @@ def opened(browser: Browser, pipeline: Pipeline, facts: Facts = healthy.FACTS, *
         page.on("request", lambda request: requests.append(request.url))
         page.on("pageerror", lambda error: errors.append(str(error)))
         page.on("console", lambda message: errors.append(message.text) if message.type == "error" else None)
-        page.goto(address)
+        page.goto(f"{address}#token={TOKEN}")
         yield page
         assert [url for url in requests if not url.startswith((address, "data:", f"blob:{address}"))] == []
         assert errors == []
@@ -502,7 +503,7 @@ def test_a_token_is_asked_for(browser: Browser, pipeline: Pipeline, tmp_path: Pa
         update={"view": pipeline.view.model_copy(update={"token_file": str(tmp_path / "token")})}
     )
     listener = listen("127.0.0.1", 0)
-    with Server(application(Answers(guarded)), [listener], max_connections=64), browser.new_context() as context:
+    with Server(app_of(guarded), [listener], max_connections=64), browser.new_context() as context:
         page = context.new_page()
         page.goto(f"{listener.url}/")
         for text, is_right in (("wrong", False), ("s3cret", True)):
@@ -516,6 +517,22 @@ def test_a_token_is_asked_for(browser: Browser, pipeline: Pipeline, tmp_path: Pa
                 expect(page.get_by_label("Bearer token")).to_be_visible()
 
 
+def test_the_link_logs_in_and_its_token_is_in_no_address(browser: Browser, pipeline: Pipeline, tmp_path: Path) -> None:
+    file = tmp_path / "token"
+    file.write_text("s3cret+/&=%#\n")
+    listener, asked = listen("127.0.0.1", 0), list[str]()
+    with Server(application(Answers(pipeline), file), [listener], 64), browser.new_context() as context:
+        context.on("request", lambda request: asked.append(f"{request.url} {request.headers.get('referer')}"))
+        new_tab, open_tab = context.new_page(), context.new_page()
+        open_tab.goto(f"{listener.url}/")
+        expect(open_tab.get_by_label("Bearer token")).to_be_visible()
+        for page in (new_tab, open_tab):
+            page.goto(login_link(listener.url, file))
+            expect(section(page, "Top customers").get_by_role("table")).to_be_visible()
+            expect(page).to_have_url(f"{listener.url}/")
+    assert asked and not [line for line in asked if "s3cret" in line]
+
+
 def test_a_stale_database_is_reported(browser: Browser, pipeline: Pipeline) -> None:
     fill(pipeline, pipeline.view, [], behind_s=7_200)
     with opened(browser, pipeline) as page:
@@ -526,11 +543,11 @@ def test_a_stale_database_is_reported(browser: Browser, pipeline: Pipeline) -> N
 def test_health_is_first_and_unknown_when_the_view_is_dead(browser: Browser, pipeline: Pipeline) -> None:
     fill(pipeline, pipeline.view, [], behind_s=-3_600)  # current, however slow the browser is
     listener = listen("127.0.0.1", 0)
-    app = application(Answers(pipeline), lambda: {"health": summary(healthy.FACTS)})
+    app = app_of(pipeline, lambda: {"health": summary(healthy.FACTS)})
     with browser.new_context() as context:
         page = context.new_page()
         with Server(app, [listener], max_connections=64):
-            page.goto(f"{listener.url}/")
+            page.goto(f"{listener.url}/#token={TOKEN}")
             expect(page.get_by_role("region").first).to_contain_text("All checks are ok")
         expect(section(page, "Health")).to_contain_text("The view does not answer")
         assert "All checks are ok" not in page.inner_text("body") and "RUNNING" not in page.inner_text("body")
@@ -562,10 +579,10 @@ def test_an_outage_is_one_plain_sentence(
     down = pipeline.model_copy(update={"kafka": config.Kafka(bootstrap_servers=f"127.0.0.1:{pick(set())}")})
     facts = replace(healthy.FACTS, kafka=settings_of(down.kafka, ["in"]))
     listener = listen("127.0.0.1", 0)
-    app = application(Answers(down), lambda: {"health": summary(facts)})
+    app = app_of(down, lambda: {"health": summary(facts)})
     with Server(app, [listener], max_connections=64), browser.new_context() as context:
         page = context.new_page()  # not opened(): the browser logs a refusal as an error
-        page.goto(f"{listener.url}/")
+        page.goto(f"{listener.url}/#token={TOKEN}")
         sentence = "Kafka does not answer, so new events and adjustments are not shown."
         expect(page.get_by_role("alert")).to_have_text(sentence)
         expect(page.locator("#periods")).to_have_text(sentence)
@@ -693,9 +710,9 @@ def test_calendar_windows_begin_in_their_zone_and_another_one_is_refused(browser
     months = [result("2026-01-31T23:00", 28, 1), result("2026-02-28T23:00", 31 - 1 / 24, 20)]
     fill(pipeline, pipeline.view, months)
     listener = listen("127.0.0.1", 0)
-    with Server(application(Answers(pipeline)), [listener], max_connections=64), browser.new_context() as context:
+    with Server(app_of(pipeline), [listener], max_connections=64), browser.new_context() as context:
         page = context.new_page()  # not opened(): the browser logs a refusal as an error
-        page.goto(f"{listener.url}/")
+        page.goto(f"{listener.url}/#token={TOKEN}")
         zone = page.get_by_role("combobox", name="Time zone")
         expect(zone).to_have_value("Europe/Berlin")
         expect(page.get_by_role("banner")).to_contain_text("event time 2026-04-01 00:00 Europe/Berlin")

@@ -196,10 +196,11 @@ def test_a_running_view_follows_the_switch_to_a_corrected_rule(make):
     life_of(meter.run).start([meter.run.job])
     wait_for_result(meter.run, CLOSED)
     with view_with_page(meter) as url:
+        token = meter.run.file.with_name(f"{meter.name}.token").read_text().strip()
 
         def served():
             try:
-                answer = requests.get(f"{url}/v1/daily", timeout=10)
+                answer = requests.get(f"{url}/v1/daily", headers={"Authorization": f"Bearer {token}"}, timeout=10)
             except requests.ConnectionError:  # the server starts again
                 return None
             return answer.ok and [row["sum"]["tokens"] for row in answer.json()["rows"]]

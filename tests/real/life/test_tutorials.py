@@ -29,7 +29,7 @@ _SERVERS = {
     "surecount spool": "--listen 127.0.0.1:9880",
 }
 """Commands that run in a terminal of their own, with their default addresses."""
-_QUESTION = re.compile(r"surecount (query|rejects list|doctor) |curl (?!.*--data)")
+_QUESTION = re.compile(r"surecount (query|rejects list|doctor) |(echo .* \| )?curl (?!.*--data)")
 """Commands that change nothing, and that a reader repeats until the numbers have arrived."""
 _LONG_S, _ANSWER_S = 400, 180
 

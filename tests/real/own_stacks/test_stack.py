@@ -31,6 +31,7 @@ RECOVERY_S = 60.0
 def stack(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stack]:
     """One stack for the tests that do not stop it."""
     stack = Stack(tmp_path_factory.mktemp("shared"), is_owned=True)
+    stack.directory.chmod(0o755)  # as a user makes it
     ready: dict[str, float] = {}
     stack.up(kafka_port=0, flink_port=0, on_ready=ready.__setitem__)
     print("seconds to ready:", ready)
@@ -80,6 +81,7 @@ def test_processes_write_only_into_the_stacks_folder(stack: Stack) -> None:
         if file.mode != "r" and not Path(file.path).is_relative_to(stack.directory)
     ]
     assert outside == []
+    assert stack.directory.stat().st_mode & 0o777 == 0o700
 
 
 def test_flinks_client_works_and_loads_classes_from_the_cds_archive(stack: Stack, tmp_path: Path) -> None:

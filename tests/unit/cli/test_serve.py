@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 import signal
 import socket
@@ -9,6 +10,7 @@ import subprocess
 import sys
 from contextlib import contextmanager, suppress
 from itertools import accumulate
+from pathlib import Path
 
 import psutil
 import pytest
@@ -89,18 +91,21 @@ def test_a_part_that_cannot_start_is_tried_less_and_less_often(tmp_path):
 
 @full_suite_only
 def test_the_real_parts_run_without_clusters_and_return_after_a_kill(tmp_path):
-    arguments = shop(tmp_path, f'view.token_file = "{tmp_path}/token"')
+    arguments = shop(tmp_path)
     flink = f"--flink=http://me:made-up-word@127.0.0.1:{ports.pick(set())}"
     with started(tmp_path, *COMMAND, *arguments, flink) as (serve, printed):
         page, metrics = printed(r"view: page at (\S+),"), printed(r"monitor: metrics of shop at (\S+)\n")
         printed("audit: .*trying again")
         assert requests.get(metrics, timeout=60).ok
-        assert (tmp_path / "token").stat().st_mode & 0o777 == 0o600
+        file = Path(printed(r"view: its token is in (.*)\n"))
+        assert (file, file.stat().st_mode & 0o777) == (tmp_path / "shop.token", 0o600)
+        token = file.read_text().strip()
 
         psutil.Process(int(printed(r"view: started as process (\d+)\n"))).kill()
         assert printed(r"view: page at (\S+),", 2) == page
-        token = {"Authorization": f"Bearer {(tmp_path / 'token').read_text().strip()}"}
-        assert requests.get(f"{page}/v1", headers=token, timeout=60).json()["pipeline"] == "shop"
+        assert requests.get(f"{page}/v1", timeout=60).status_code == 401
+        login = {"Authorization": f"Bearer {token}"}
+        assert requests.get(f"{page}/v1", headers=login, timeout=60).json()["pipeline"] == "shop"
 
         descendants = psutil.Process(serve.pid).children(recursive=True)
         for process in descendants:
@@ -110,7 +115,22 @@ def test_the_real_parts_run_without_clusters_and_return_after_a_kill(tmp_path):
         assert serve.wait(60) == 143
         wait_for_the_end(descendants)
     output = (tmp_path / "log").read_text()
-    assert output.count("starts again") == 1 and "made-up-word" not in output
+    assert output.count("starts again") == 1 and "made-up-word" not in output and token not in output
+
+
+@full_suite_only
+@pytest.mark.parametrize("command", ["serve --without=audit --without=monitor", "view"])
+def test_a_terminal_gets_a_link_with_the_token(tmp_path, command):
+    shop(tmp_path)
+    line = [*COMMAND, *command.split(), "shop.toml", "--listen=127.0.0.1:0"]
+    screen, terminal = os.openpty()
+    with os.fdopen(screen) as shown, subprocess.Popen(line, cwd=tmp_path, stdout=terminal) as server:
+        os.close(terminal)
+        try:
+            link = next(line for line in shown if "log in at" in line)
+        finally:
+            server.terminate()
+    assert re.search(r"http://127.0.0.1:\d+/#token=(\S+)", link)[1] == (tmp_path / "shop.token").read_text().strip()
 
 
 @pytest.mark.parametrize(
@@ -121,7 +141,6 @@ def test_the_real_parts_run_without_clusters_and_return_after_a_kill(tmp_path):
         ("--sample=0", "", "not a fraction"),
         ("--metrics=9464", "", "--metrics 9464: not an address"),
         ("--metrics=127.0.0.1:{port}", "", "already in use"),
-        ("--listen=127.0.0.2:0", "", "other machines could read"),
         ("", 'view.token_file = "/missing/token"', "neither read nor created"),
     ],
 )

@@ -12,7 +12,6 @@ from tests.support.terminal import refusal
 @pytest.mark.parametrize(
     ("options", "message"),
     [
-        ("--listen 0.0.0.0:0", "other machines could read all results"),
         ("--listen 8080", "not an address"),
         ("--rebuild --accept all", "--accept all: no such code"),
     ],

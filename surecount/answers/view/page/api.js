@@ -11,6 +11,15 @@ const parse = (text) => JSON.parse(text.replace(/"(?:[^"\\]|\\.)*"|-?\d[\d.eE+-]
 
 export const keyParameter = ([name, value]) => ["key", value === null ? JSON.stringify({ [name]: null }) : `${name}=${value}`];
 
+// Keeps the token of the link that the view prints, and takes it out of the address. Tells whether there was one.
+export function takeToken() {
+  const token = new URLSearchParams(location.hash.slice(1)).get("token");
+  if (token === null) return false;
+  sessionStorage.setItem("token", token);
+  history.replaceState(null, "", location.pathname + location.search);
+  return true;
+}
+
 // Returns an answer that is no error.
 async function get(url, more = {}) {
   const token = sessionStorage.getItem("token");

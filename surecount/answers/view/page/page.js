@@ -1,5 +1,5 @@
 // The page of `surecount view --listen`. It asks the same HTTP API as everybody, again and again.
-import { ask, askRows, keyParameter, paced, save } from "./api.js";
+import { ask, askRows, keyParameter, paced, save, takeToken } from "./api.js";
 import { draw } from "./chart.js";
 import { localTime, setZone, shownZone } from "./clock.js";
 import { choose, goTo, keyCells, showKey } from "./key.js";
@@ -279,4 +279,6 @@ document.addEventListener("visibilitychange", () => {
   refresh();
 });
 matchMedia("(prefers-color-scheme: dark)").addEventListener("change", refresh);
+addEventListener("hashchange", () => takeToken() && refresh());
+takeToken();
 follow();

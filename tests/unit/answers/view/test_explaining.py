@@ -49,18 +49,14 @@ def test_a_question_is_read_like_the_others(asked: list[dict[str, Any]]) -> None
     assert (asked[0]["begin"], asked[0]["end"], asked[0]["timeout_s"]) == (1_767_567_600_000, 1_767_654_000_000, 20)
 
 
-@pytest.mark.parametrize(
-    ("has_token", "settings", "has_value"),
-    [(False, {}, True), (True, {}, False), (True, {"raw_values": True}, True), (False, {"raw_values": False}, False)],
-)
-def test_a_token_opens_whole_records_only_if_the_file_says_so(
-    asked: list[Any], tmp_path: Path, has_token: bool, settings: dict[str, Any], has_value: bool
+@pytest.mark.parametrize(("settings", "has_value"), [({}, False), ({"raw_values": True}, True)])
+def test_the_token_opens_whole_records_only_if_the_file_says_so(
+    asked: list[Any], settings: dict[str, Any], has_value: bool
 ) -> None:
-    (tmp_path / "token").write_text("s3cret")
-    with served(shop(settings | ({"token_file": str(tmp_path / "token")} if has_token else {}))) as url:
-        assert get(url + DAY).status_code == (401 if has_token else 200)
-        assert ("4111" in get(url + DAY, headers={"Authorization": "Bearer s3cret"}).text) == has_value
-    assert len(asked) == 2 - has_token
+    with served(shop(settings)) as url:
+        assert get(url + DAY, headers={"Authorization": None}).status_code == 401
+        assert ("4111" in get(url + DAY).text) == has_value
+    assert len(asked) == 1
 
 
 def test_it_can_be_turned_off(asked: list[Any]) -> None:

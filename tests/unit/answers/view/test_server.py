@@ -77,13 +77,13 @@ def test_only_reading(pipeline: Pipeline) -> None:
             assert requests.request(method, f"{url}/v1/per_customer", timeout=20).status_code == 405
 
 
-def test_a_token_is_needed_if_there_is_one(view: dict[str, str], tmp_path: Path) -> None:
+def test_a_token_is_needed(view: dict[str, str], tmp_path: Path) -> None:
     token = tmp_path / "token"
     token.write_text("s3cret\n")
     pipeline = shop({**view, "token_file": str(token)})
     fill(pipeline, pipeline.view, SOME)
     with served(pipeline) as url:
-        for header in ({}, {"Authorization": "Bearer"}, {"Authorization": "Bearer wrong"}):
+        for header in ({"Authorization": None}, {"Authorization": "Bearer"}, {"Authorization": "Bearer wrong"}):
             refused = get(f"{url}/v1/per_customer", headers=header)
             assert refused.status_code == 401 and "s3cret" not in refused.text
         assert get(f"{url}/v1", headers={"Authorization": "Bearer s3cret"}).status_code == 200
@@ -93,11 +93,11 @@ def test_a_token_is_needed_if_there_is_one(view: dict[str, str], tmp_path: Path)
         assert get(url).status_code == 200
 
 
-def test_other_names_of_this_machine_are_refused_without_a_token(pipeline: Pipeline) -> None:
-    """A web page could give its own name this address, and would be allowed to read the answers."""
+def test_no_path_of_the_api_answers_without_a_token(pipeline: Pipeline) -> None:
     with served(pipeline) as url:
-        assert get(f"{url}/v1", headers={"Host": "evil.example"}).status_code == 400
-        assert get(f"{url}/v1", headers={"Host": "localhost:9"}).status_code == 200
+        for path in ("/v1", "/v1/openapi.json", *document(pipeline)["paths"]):
+            assert requests.get(url + path, timeout=20).status_code == 401, path
+        assert get(f"{url}/v1", headers={"Host": "meter.example"}).status_code == 200  # as behind a proxy
 
 
 def test_no_database_is_503(tmp_path: Path) -> None:

@@ -16,6 +16,7 @@ from surecount.model import config
 def test_a_rest_file_is_never_overwritten(tmp_path: Path) -> None:
     path = tmp_path / "input.rest"
     assert write_rest(path, [b"one\n", None, b"", b"two"]) == path
+    assert path.stat().st_mode & 0o777 == 0o600
     assert write_rest(path, [b"three"]) == tmp_path / "input.rest.2"
     assert write_rest(path, []) == tmp_path / "input.rest.3"
     assert path.read_bytes() == b"one\ntwo"

@@ -15,6 +15,7 @@ def test_events_are_counted_once(tmp_path: Path) -> None:
     event = Event(b"\xff\n", "k", "t", 7, (("a", "b"),))
     aside.refuse(3, event, "too large")
     aside.lose(5, 9, "damaged")
+    assert file.stat().st_mode & 0o777 == 0o600
     again = Aside(file)
     again.refuse(3, event, "too large")
     again.lose(5, 9, "damaged")

@@ -24,7 +24,8 @@ def test_a_file_is_replaced_in_one_step(tmp_path: Path) -> None:
 
 def test_events_are_for_this_user_only(tmp_path: Path) -> None:
     Folder(tmp_path / "spool").create()
-    assert stat.S_IMODE((tmp_path / "spool" / "segments").stat().st_mode) == 0o700
+    for folder in ("spool", "spool/segments"):
+        assert stat.S_IMODE((tmp_path / folder).stat().st_mode) == 0o700
 
 
 def test_the_disk_has_the_names_of_new_folders(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

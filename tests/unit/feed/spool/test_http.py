@@ -65,7 +65,14 @@ def test_events_without_content_are_no_events(serve: Serve) -> None:
         ({"method": "GET", "path": "/status"}, 200),
         ({"path": "/events?topic=shop.results"}, 404),
         ({"path": "/events?time=2999-01-01T00:00:00Z"}, 400),
-        ({"host": "shop.example"}, 200),
+        ({"host": "shop.example"}, 403),
+        ({"forwarded": "for=192.0.2.1"}, 403),
+        ({"x_forwarded_for": "192.0.2.1"}, 403),
+        ({"x_forwarded_proto": "https"}, 403),
+        ({"x_real_ip": "192.0.2.1"}, 403),
+        ({"via": "1.1 proxy"}, 403),
+        ({"via": "1.1 proxy", "method": "GET", "path": "/status"}, 403),
+        ({"via": "1.1 proxy", "method": "GET", "path": "/healthz"}, 200),
         ({"host": "shop.example", "method": "GET", "path": "/healthz"}, 200),
         ({"host": "shop.example", "origin": "http://shop.example"}, 403),
         ({"host": "shop.example", "origin": "null"}, 403),
@@ -94,7 +101,17 @@ def test_a_token_is_needed(serve: Serve, tmp_path: Path) -> None:
     with serve(f'token_file = "{file}"') as served:
         assert served.send().status == served.send(path="/status", method="GET").status == 401
         assert served.send(path="/healthz", method="GET").status == 200
-        assert served.send(authorization="Bearer secret", host="spool.example").status == 200
+        assert served.send(authorization="Bearer secret", host="spool.example", via="1.1 proxy").status == 200
+
+
+def test_what_nginx_sends_by_default_needs_a_token(serve: Serve, tmp_path: Path) -> None:
+    (tmp_path / "tokens").write_text("secret\n")
+    head = b"POST /events HTTP/1.0\r\nhost: 127.0.0.1:9880\r\nconnection: close\r\ncontent-length: 1\r\n"
+    for settings, status, values in (("", b"403", []), (f'token_file = "{tmp_path}/tokens"', b"200", [b"x"])):
+        with serve(settings) as served, served.connect() as connection:
+            connection.sendall(head + b"authorization: Bearer secret\r\n\r\nx")
+            assert connection.recv(1_000).split()[1] == status
+            assert served.values() == values
 
 
 def test_a_cloudevent_in_binary_mode_keeps_its_attributes(serve: Serve) -> None:

@@ -84,7 +84,7 @@ def test_a_truncated_body_is_neither_stored_nor_acknowledged(tmp_path, offer, ch
     ("sent", "status"),
     [
         (POST + b"connection: close\r\n\r\nno length", 411),
-        (b"POST /events HTTP/1.0\r\n\r\nno length", 411),
+        (b"POST /events HTTP/1.0\r\n\r\nno length", 403),
         (POST + b"transfer-encoding: gzip, chunked\r\n\r\n1\r\nx\r\n0\r\n\r\n", 501),
         (POST + b"transfer-encoding: gzip\r\ntransfer-encoding: chunked\r\n\r\n1\r\nx\r\n0\r\n\r\n", 501),
         (POST + b'content-length: 4\r\n\r\n{"a": "too short a length"}', 400),
