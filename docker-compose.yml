@@ -1,5 +1,6 @@
 # Three brokers, ZooKeeper, two JobManagers, two TaskManagers, and the command line. See docs/guides/applications.md.
-# Only for trying it on one machine: there is no encryption and no login. Ports are published to this machine only.
+# Only for trying it on one machine: there is no encryption, and Kafka and Flink have no login.
+# Ports are published to this machine only.
 name: surecount
 
 # A process can write only to its volumes and /tmp, and gain no privileges.
@@ -67,6 +68,10 @@ x-beside-the-jobs: &beside-the-jobs
 x-volumes:
   - &state state:/state # snapshots, the run ledger, the audit's state and the token
   - &pipelines ${PIPELINES:-./examples}:/pipelines:ro
+  - &password password:/password:ro # PostgreSQL's
+
+x-after-password: &after-password
+  password: { condition: service_completed_successfully }
 
 # `down` stops these last, so that Flink can commit a checkpoint that has just completed.
 x-below-flink: &below-flink
@@ -200,9 +205,10 @@ services:
       <<: *client
       SURECOUNT_DIR: /state # so that `close` finds what the audit of `serve` has proven
     # Each command has a volume of its own, which --rm removes.
-    volumes: [*state, /var/lib/surecount, *pipelines]
+    volumes: [*state, /var/lib/surecount, *pipelines, *password]
     working_dir: /pipelines
     depends_on:
+      <<: *after-password
       kafka-1: { condition: service_healthy }
       kafka-2: { condition: service_healthy }
       kafka-3: { condition: service_healthy }
@@ -222,7 +228,7 @@ services:
       - --listen=serve:8080
       - --metrics=serve:9464
       - --state=/state/audit
-    volumes: [*state, "serve:/var/lib/surecount", *pipelines]
+    volumes: [*state, "serve:/var/lib/surecount", *pipelines, *password]
     ports: ["127.0.0.1:8080:8080"]
     depends_on: &after-postgres
       kafka-1: { condition: service_healthy }
@@ -237,10 +243,25 @@ services:
     hostname: view
     profiles: [view]
     command: [view, shop-compose.toml]
-    volumes: [*state, "view:/var/lib/surecount", *pipelines]
+    volumes: [*state, "view:/var/lib/surecount", *pipelines, *password]
     depends_on: *after-postgres
 
+  # Makes PostgreSQL's password at the first start, and ends. Two users of containers need the file, so it is their
+  # volume that keeps it from others.
+  password:
+    <<: [*server, *monitoring-limits]
+    restart: "no"
+    profiles: [commands, serve, view, monitoring]
+    entrypoint: [/usr/bin/env]
+    command:
+      - /bin/sh
+      - -ec
+      - test -s postgres || { head -c 24 /dev/urandom | base64 >new; chmod 644 new; mv new postgres; }
+    volumes: ["password:/var/lib/surecount"]
+    working_dir: /var/lib/surecount
+
   # From this machine: psql postgresql://surecount@localhost/surecount
+  # Its password: docker compose exec postgres cat /password/postgres
   postgres:
     <<: [*contained, *view-limits]
     image: ${POSTGRES_IMAGE:-postgres:17}
@@ -248,9 +269,10 @@ services:
     profiles: [serve, view]
     environment:
       POSTGRES_USER: surecount
-      # As everywhere in this file, there is no login. Only containers and this machine reach the port.
-      POSTGRES_HOST_AUTH_METHOD: trust
-    volumes: ["postgres:/var/lib/postgresql/data", "postgres-run:/run/postgresql"]
+      POSTGRES_PASSWORD_FILE: /password/postgres
+      POSTGRES_INITDB_ARGS: --auth=scram-sha-256 # also for clients in this container
+    volumes: ["postgres:/var/lib/postgresql/data", "postgres-run:/run/postgresql", *password]
+    depends_on: *after-password
     ports: ["127.0.0.1:5432:5432"]
     healthcheck:
       <<: *check
@@ -263,7 +285,8 @@ services:
     hostname: monitor
     profiles: [monitoring]
     command: monitor shop-compose.toml --listen=monitor:9464 ${AUDIT:+--audit=/state/audit}
-    volumes: [*state, "monitor:/var/lib/surecount", *pipelines]
+    volumes: [*state, "monitor:/var/lib/surecount", *pipelines, *password]
+    depends_on: *after-password
     healthcheck:
       <<: *check
       test: [CMD, /opt/surecount/deploy/entrypoint.sh, health, http, "http://monitor:9464/healthz"]
@@ -318,9 +341,9 @@ services:
     profiles: [monitoring]
     environment:
       GF_PATHS_PROVISIONING: /monitoring/grafana
-      # Who reaches the port may look and explore, without a login.
+      # Who reaches the port may look at the dashboards, without a login.
       GF_AUTH_ANONYMOUS_ENABLED: "true"
-      GF_AUTH_ANONYMOUS_ORG_ROLE: Editor
+      GF_AUTH_ANONYMOUS_ORG_ROLE: Viewer
       GF_AUTH_BASIC_ENABLED: "false"
       GF_AUTH_DISABLE_LOGIN_FORM: "true"
       GF_ANALYTICS_REPORTING_ENABLED: "false"
@@ -348,6 +371,7 @@ volumes:
   view:
   postgres:
   postgres-run:
+  password:
   monitor:
   rules:
   generated:

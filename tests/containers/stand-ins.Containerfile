@@ -26,7 +26,7 @@ FROM base AS postgres
 ENV PGDATA=/var/lib/postgresql/data PATH=/usr/lib/postgresql/15/bin:$PATH
 RUN apt-get install postgresql && rm -r /var/lib/postgresql/* && install -d -o postgres -m 700 $PGDATA
 STOPSIGNAL SIGINT
-CMD ["sh", "-ec", "test -s $PGDATA/PG_VERSION || { initdb -U $POSTGRES_USER -A trust; echo host all all all trust >>$PGDATA/pg_hba.conf; echo create database $POSTGRES_USER | postgres --single postgres; }; exec postgres -h '*'"]
+CMD ["sh", "-ec", "test -s $PGDATA/PG_VERSION || { initdb -U $POSTGRES_USER --pwfile=$POSTGRES_PASSWORD_FILE $POSTGRES_INITDB_ARGS; echo host all all all scram-sha-256 >>$PGDATA/pg_hba.conf; echo create database $POSTGRES_USER | postgres --single postgres; }; exec postgres -h '*'"]
 
 FROM base AS monitoring
 RUN apt-get install prometheus prometheus-alertmanager wget && install -d -o nobody /prometheus /alertmanager

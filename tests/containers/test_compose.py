@@ -39,6 +39,8 @@ def cluster(tmp_path_factory, request):
         try:
             running.documented("build")
             running.documented(UP)
+            if engine.is_podman:  # where `run` starts no dependencies
+                running.compose("run --rm password")
             is_up = True
             yield running
         finally:
@@ -96,6 +98,8 @@ def test_the_profiles_serve_totals_and_metrics(cluster):
     url, login = "localhost:8080/v1/per_customer?group_by=customer", f"Authorization: Bearer {token}"
     wait_until(lambda: (cluster.get(url, "--header", login) or {}).get("rows"), PATIENCE_S, "totals", poll_s=3)
     assert cluster.get(url) is None
+    stranger = cluster.compose("exec -T postgres psql --host=postgres --username=surecount --no-password", codes=None)
+    assert "no password supplied" in stranger.stdout + stranger.stderr
 
     if cluster.engine.is_podman:  # Debian has no Grafana
         cluster.compose(f"--profile monitoring {UP} monitor prometheus alertmanager")

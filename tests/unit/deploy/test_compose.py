@@ -13,6 +13,7 @@ import yaml
 
 from surecount._util.places import PROJECT
 from surecount.cluster.local.layout import EXAMPLES
+from surecount.model import config
 from tests.support.commands import run_command
 from tests.support.installed import needs_prometheus
 from tests.unit.deploy.test_deploy import DOCKERFILE, MONITORING, OURS, SERVICES
@@ -54,6 +55,29 @@ def test_the_images_user_owns_every_folder_for_a_volume() -> None:
     assert {*volumes, *of_the_spool} <= owned <= made
 
 
+def test_postgres_has_a_random_password_that_lasts_and_that_its_clients_find(tmp_path: Path) -> None:
+    maker, postgres = SERVICES["password"], SERVICES["postgres"]
+    made = []
+    for volume in (tmp_path / "one", tmp_path / "one", tmp_path / "another"):
+        volume.mkdir(exist_ok=True)
+        subprocess.run([*maker["entrypoint"], *maker["command"]], cwd=volume, check=True)
+        made.append((volume / "postgres").read_text().strip())
+    assert made[0] == made[1] != made[2] and len(made[0]) == 32
+    assert maker["volumes"] == [f"password:{maker['working_dir']}"]
+
+    assert "trust" not in str(postgres["environment"])
+    file = config.load(EXAMPLES / "shop-compose.toml").view.password_file
+    assert postgres["environment"]["POSTGRES_PASSWORD_FILE"] == file == "/password/postgres"
+    for name in ("postgres", "serve", "view", "monitor", "surecount"):
+        assert "password:/password:ro" in SERVICES[name]["volumes"]
+        assert SERVICES[name]["depends_on"].keys() & {"password", "postgres"}
+        assert {*SERVICES[name]["profiles"]} <= {*maker["profiles"]}
+
+
+def test_grafana_lets_nobody_edit_without_a_login() -> None:
+    assert SERVICES["grafana"]["environment"]["GF_AUTH_ANONYMOUS_ORG_ROLE"] == "Viewer"
+
+
 @pytest.fixture(scope="module")
 def generated(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The volume ``generated`` after the service ``rules`` has run."""
@@ -72,9 +96,9 @@ def test_readers_of_generated_files_wait_for_them(name: str) -> None:
 
 @needs_prometheus
 def test_prometheus_finds_the_rules(generated: Path, tmp_path: Path) -> None:
-    config = tmp_path / "prometheus.yml"
-    config.write_text((MONITORING / config.name).read_text(encoding="utf-8").replace("/generated", str(generated)))
-    checked = subprocess.run(["promtool", "check", "config", config], capture_output=True, text=True, check=True)
+    file = tmp_path / "prometheus.yml"
+    file.write_text((MONITORING / file.name).read_text(encoding="utf-8").replace("/generated", str(generated)))
+    checked = subprocess.run(["promtool", "check", "config", file], capture_output=True, text=True, check=True)
     assert re.search(r"SUCCESS: [1-9]\d+ rules found", checked.stdout), checked.stdout
 
 

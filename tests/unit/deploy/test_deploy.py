@@ -173,13 +173,14 @@ def test_compose_has_the_expected_services_with_restricted_rights() -> None:
     counts = {kind: kinds.count(kind) for kind in kinds}
     servers = {"kafka": 3, "zookeeper": 1, "jobmanager": 2, "taskmanager": 2}
     others = ("surecount", "serve", "view", "monitor", "postgres", "rules", "prometheus", "alertmanager", "grafana")
-    assert counts == servers | dict.fromkeys(others, 1)
+    assert counts == servers | dict.fromkeys((*others, "password"), 1)
     for name, service in SERVICES.items():
         assert set(service.get("depends_on", {})) <= set(SERVICES), name
         volumes = [volume.partition(":")[0] for volume in service["volumes"]]
         assert {volume for volume in volumes if volume[0] not in "$./"} <= set(COMPOSE["volumes"]), name
         assert all(port.startswith("127.0.0.1:") for port in service.get("ports", [])), name
-        assert not [key for key in service.get("environment", {}) if re.search("PASSW|SECRET|TOKEN", key)], name
+        values = [key for key in service.get("environment", {}) if not key.endswith("_FILE")]
+        assert not [key for key in values if re.search("PASSW|SECRET|TOKEN", key)], name
         assert (service["read_only"], service["cap_drop"]) == (True, ["ALL"]), name
         assert service["security_opt"] == ["no-new-privileges:true"], name
         assert service["cpus"] and service["mem_limit"] and service["pids_limit"], name
@@ -203,7 +204,7 @@ def test_the_health_check_of_a_server_asks_its_own_address(name: str) -> None:
         assert [urlsplit(url).hostname for url in arguments.urls] == ["jobmanager-1", "jobmanager-2"]
 
 
-@pytest.mark.parametrize("name", [name for name in OURS if name not in BROKERS])
+@pytest.mark.parametrize("name", [name for name in OURS if name not in (*BROKERS, "password")])
 def test_a_service_is_configured_by_flink_conf_and_its_own_lines(name: str, tmp_path: Path) -> None:
     service = SERVICES[name]
     environ = {**service.get("environment", {}), "SURECOUNT_ROLE_DIR": str(tmp_path)}
@@ -411,8 +412,9 @@ def test_both_deployments_run_serve_with_lasting_state_and_access_to_flink() -> 
 
 
 def test_released_profiles_and_deployments_keep_their_names():
-    assert {name for name in SERVICES if "view" in SERVICES[name].get("profiles", ())} == {"view", "postgres"}
-    assert SERVICES["serve"]["profiles"] == ["serve"]  # it needs view.token_file, which older pipeline files lack
+    of_view = {name for name in SERVICES if "view" in SERVICES[name].get("profiles", ())}
+    assert of_view == {"view", "postgres", "password"}
+    assert SERVICES["serve"]["profiles"] == ["serve"]
     assert "view.yaml" in _load("kustomization.yaml")["resources"]
     assert _load("view.yaml")["metadata"]["name"] == "surecount-view"
 
