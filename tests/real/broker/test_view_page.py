@@ -206,7 +206,7 @@ def counted(broker: Stack, folder: Path, name: str, orders: list[dict[str, Any]]
         kafka.bootstrap_servers = "{broker.bootstrap_servers}"
         source = {{ topics = ["{name}.in"], event_time = {{ field = "ts", unit = "ms" }} }}
         aggregate = [{{ name = "per_customer", key = ["customer"], sum = {[*zeros, "amount"]}, window = "1 min" }}]
-        view.store = "sqlite:///{folder}/shop.db"
+        view = {{ store = "sqlite:///{folder}/shop.db", raw_values = true }}
     """)
     pipeline = config.load(folder / "shop.toml")
     topics.ensure_source(pipeline, 1)
