@@ -91,9 +91,8 @@ def _other_measures(aggregate: Aggregate) -> dict[str, list[str]]:
 def _sets(pipeline: Pipeline) -> str:
     if not any(aggregate.with_sets for aggregate in pipeline.spec().aggregates):
         return ""
-    return (
-        f", and each distinct value until source.horizon ({format_duration(pipeline.source.horizon)}) after its window"
-    )
+    horizon = format_duration(pipeline.source.horizon)
+    return f", and each distinct value for one more window, and at least for source.horizon ({horizon})"
 
 
 def _retention(pipeline: Pipeline) -> dict[str, str]:

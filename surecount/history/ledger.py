@@ -21,6 +21,7 @@ from surecount.history.versions import ConfigVersion, History, LostAtStart, Mome
 from surecount.model.config import Job, Pipeline
 from surecount.model.config.generations import REBUILD
 from surecount.model.config.retired import retired, with_topics
+from surecount.model.spec import Spec
 
 
 class LostRunError(SurecountError):
@@ -122,14 +123,16 @@ def versions(job: Job, runs: Sequence[Run]) -> list[ConfigVersion]:
             pipeline = earlier_ids.taking_empty_ids(pipeline)
         is_recorded = run.adopted is None
         limits = run.limits, pipeline.sink.max_record
-        rules = spec, limits, run.zones, remember, has_earlier_ids, run.code.digest, is_recorded
+        has_short_sets = job.kind == "aggregate" and is_recorded and _has_short_sets(run, spec)
+        rules = spec, limits, run.zones, remember, has_earlier_ids, run.code.digest, is_recorded, has_short_sets
         if rules != last:
             begin = {(topic, partition): max(0, offset) for topic, partition, offset in run.offsets}
             # A recovery from a backup appends the outputs of earlier runs again.
             is_copied = run.recovery_number != runs[-1].recovery_number or runs[-1].moved is not None
             started_ms = None if is_copied else run.started_ms
             version = ConfigVersion(pipeline, begin, run.limits, is_recorded, started_ms, began_ms=run.started_ms)
-            found.append(replace(version, has_earlier_ids=has_earlier_ids, code=run.code.digest))
+            version = replace(version, has_earlier_ids=has_earlier_ids, has_short_sets=has_short_sets)
+            found.append(replace(version, code=run.code.digest))
         elif _sources(pipeline) != _sources(found[-1].pipeline):  # `audit --follow` takes its topics from there
             found[-1] = replace(found[-1], pipeline=pipeline)
         last = rules
@@ -138,6 +141,12 @@ def versions(job: Job, runs: Sequence[Run]) -> list[ConfigVersion]:
         if found
         else []
     )
+
+
+def _has_short_sets(run: Run, spec: Spec) -> bool:
+    """Whether a run has dropped distinct values sooner than this release would."""
+    lengths_ms = [aggregate.window.length_ms for aggregate in spec.aggregates if aggregate.with_sets]
+    return run.kept_sets_for_horizon and max(lengths_ms, default=0) > spec.horizon_ms
 
 
 def _is_mixed(runs: Sequence[Run]) -> bool:

@@ -13,6 +13,7 @@ from surecount.cluster.kafka.partition import TopicPartition
 from surecount.cluster.kafka.reader import offset_of
 from surecount.history.stores import Folder
 from surecount.model.config import Pipeline
+from surecount.model.spec import Window
 
 
 @dataclass(frozen=True)
@@ -39,6 +40,17 @@ class ConfigVersion:
     has_earlier_ids: bool = False
     code: str = ""
     """The digest of the user's code and files in its runs. It is empty without any."""
+    has_short_sets: bool = False
+    """Whether its release kept distinct values only for ``source.horizon``, although a window was longer."""
+
+    def sets_kept_ms(self, window: Window) -> tuple[int, int]:
+        """The least and the most time for which the job has kept distinct values after the end of such a window."""
+        horizon_ms: int = self.pipeline.source.horizon
+        if self.has_short_sets:
+            return horizon_ms, horizon_ms
+        kept_ms = window.sets_kept_ms(horizon_ms)
+        # A job without a run ledger may have been of any release.
+        return kept_ms if self.is_recorded else horizon_ms, kept_ms
 
     def limit_of(self, *topics: str | None) -> int | None:
         """The size limit of records for all of these topics, in bytes. None if nothing restricted the job."""

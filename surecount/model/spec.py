@@ -214,6 +214,10 @@ class Window:
         """An upper limit for the length of a window. Since 1970, no clock was set back by more than 7 hours."""
         return self.length_ms + (min(self.length_ms, 7 * 3_600_000) if self.zone else 0)
 
+    def sets_kept_ms(self, horizon_ms: int) -> int:
+        """How long sets of distinct values are kept after a window's end: one more window, and at least the horizon."""
+        return max(self.length_ms, horizon_ms)
+
     @property
     def zone_name(self) -> str:
         """The name of the zone."""
@@ -400,7 +404,7 @@ class Spec:
     - ``lenient``: whether other spellings of a value are accepted, such as ``"40"`` for an int.
     - ``max_copy_bytes``, ``max_result_bytes``: the size limits of clean records and of results, if they need checking.
     - ``schemas``: the format, if it is one with schemas. To read values, ask :attr:`format`.
-    - ``horizon_ms``: how long the sets of distinct values are kept after their window's end, in event time.
+    - ``horizon_ms``: ``source.horizon``. See also :meth:`sets_kept_ms`.
     - ``transform``: makes events of records. All rules about fields then apply to these events.
     - ``takes_empty_ids``: whether an empty event id is valid, as in the releases up to 0.3.0. It is no setting.
     - ``cloudevents``: set if records are CloudEvents, and no function of the user decodes them.
@@ -505,6 +509,11 @@ class Spec:
         """The columns (:attr:`Field.column`) of int keys and ids. An int field of these is limited to 64 bits."""
         keys = [field for aggregate in self.aggregates for field in aggregate.key]
         return frozenset(field.column for field in (*keys, *self.event_id) if field.type == "int")
+
+    def sets_kept_ms(self, name: str) -> int:
+        """:meth:`Window.sets_kept_ms` for the aggregate with this name. The horizon if there is no such aggregate."""
+        aggregate = self.by_name.get(name)
+        return aggregate.window.sets_kept_ms(self.horizon_ms) if aggregate else self.horizon_ms
 
     @cached_property
     def by_name(self) -> dict[str, Aggregate]:

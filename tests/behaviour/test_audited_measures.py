@@ -69,7 +69,7 @@ FAULTS = [
     *((topic, *fault) for topic in ("results", "corrections") for fault in IN_BOTH),
     ("corrections", "it lacks its min of n", lambda output: output.pop("min")),
     ("corrections", "max of n", lambda output: output.pop("max")),
-    ("corrections", "is within source.horizon", claim_lower_bound),
+    ("corrections", "its set was still kept", claim_lower_bound),
 ]
 """The topic, what the audit says, and the change. Each is planted in the window at second 20 of another key."""
 

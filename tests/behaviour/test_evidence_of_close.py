@@ -160,7 +160,7 @@ def test_the_first_close_after_a_rebuild_sees_the_ids_of_earlier_periods(simulat
 def test_a_lower_bound_is_refused_until_a_recount_and_is_never_shown_as_proven(simulate):
     meter = monthly_meter(simulate, f'{MONTHLY}\ndistinct = ["id"]')
     meter.send(1)
-    leap(meter, "2025-02-10")
+    leap(meter, "2025-03-10")
     meter.send(10, at="2025-01-20")
 
     refusal = meter.refusal("close", *JANUARY, "--name", "jan")

@@ -51,9 +51,9 @@ class Adjusted(merging.Merging):
         replaced = newest.total.count - sum(one.total.count for one in corrections if not self.is_later(one))
         return self.in_results > replaced + sum(one.count for one in self.later_results().values())
 
-    def merged(self, corrections: Sequence[merging.Correction], horizon_ms: int) -> Total | None:
+    def merged(self, corrections: Sequence[merging.Correction], kept_ms: int) -> Total | None:
         """The row of the key and window, given all its corrections and adjustments. None if it has no row."""
-        row = self.total(corrections, horizon_ms)
+        row = self.total(corrections, kept_ms)
         return row if row and row.count else None
 
     def to_json(self) -> str:

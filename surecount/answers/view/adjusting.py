@@ -84,9 +84,9 @@ def adjusted_in(
 class Adjusting:
     """Changes the tables of one aggregate, once."""
 
-    def __init__(self, connection: Connection, tables: Tables, entry: Entry, horizon_ms: int, reread: Reread) -> None:
+    def __init__(self, connection: Connection, tables: Tables, entry: Entry, kept_ms: int, reread: Reread) -> None:
         self._connection, self._tables, self._entry = connection, tables, entry
-        self._horizon_ms, self._reread = horizon_ms, reread
+        self._kept_ms, self._reread = kept_ms, reread
         self._windows = RowSet(connection, tables.windows(entry))
         self._by = [*entry.key, START, END]
         self._stored = StoredTotals(connection, tables, entry)
@@ -133,7 +133,7 @@ class Adjusting:
         for index, change in enumerate(changes):
             old, of_window = stored.get(index), corrections.get(index, [])
             adjusted = self._adjusted(change, old, of_window)
-            new = adjusted.merged(of_window, self._horizon_ms)
+            new = adjusted.merged(of_window, self._kept_ms)
             if new is not None:
                 if marks := [part for part in new.parts if ROLES[part[0]].is_mark and part not in self._entry.parts]:
                     raise ColumnsError(self._entry, marks)

@@ -110,7 +110,7 @@ class Session:
         self._looks = Looks()
         self._expired_s = float("-inf")
         self.store = Store(
-            database, pipeline.name, shapes(pipeline), is_spare=is_spare, horizon_ms=pipeline.source.horizon,
+            database, pipeline.name, shapes(pipeline), is_spare=is_spare, sets_kept_ms=pipeline.spec().sets_kept_ms,
             read_results=partial(_read_results, pipeline), generation=_generation_of(pipeline),
         )  # fmt: skip
         self._group = f"{pipeline.name}.view.{self.store.id}"

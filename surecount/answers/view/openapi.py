@@ -27,7 +27,7 @@ _VALUES: dict[str, dict[str, Any]] = {
     "bool": {"type": ["boolean", "null"]},
 }
 _MARKS = {
-    LOWER_BOUND: "records came later than source.horizon, so there may be more distinct values",
+    LOWER_BOUND: "records came very late, so there may be more distinct values",
     NOT_MERGED: "null, because the row covers several keys or windows",
     PARTIAL_MEASURES: "an upgrade added these, and they lack earlier records; the rest of the row is complete",
     UNSETTLED: "these may still have void events, or count a value twice; `notes` says what to run",

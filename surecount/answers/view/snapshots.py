@@ -33,8 +33,7 @@ _MAX_RUNS = 2_000
 _NOTES = {
     NOT_MERGED: "distinct is null in rows that cover several keys or windows, as a value may be in more than one; "
     + HOW_TO_ASK,
-    LOWER_BOUND: "distinct is a lower bound where it is marked so: records came later than source.horizon, and their "
-    "values may be new",
+    LOWER_BOUND: "distinct is a lower bound where it is marked so: records came very late, and their values may be new",
     UNSETTLED: "measures that are marked as unsettled may have void events, or count a value twice: `surecount "
     "void PIPELINE --settle` settles them, or says why it cannot",
 }

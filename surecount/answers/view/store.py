@@ -95,20 +95,20 @@ class Store:
         shapes: Mapping[Shape, Iterable[Wanted]],
         *,
         is_spare: bool = False,
-        horizon_ms: int = 3_600_000,
+        sets_kept_ms: Callable[[str], int] = lambda _: 3_600_000,
         read_results: ReadResults = lambda *_: (),
         generation: layout.Generation = layout.FIRST,
     ) -> None:
         """Create missing tables, those for ``shapes`` with their measures, too.
 
-        ``is_spare`` stands for the tables that a rebuild fills beside the present ones. ``horizon_ms`` is
-        ``source.horizon``. ``read_results`` is needed if a window gets a result after its recount. Raises
+        ``is_spare`` stands for the tables that a rebuild fills beside the present ones. ``sets_kept_ms`` is that of
+        the pipeline's spec. ``read_results`` is needed if a window gets a result after its recount. Raises
         UnavailableError.
 
         If the present tables are of an earlier ``generation``, this one ``is_aside`` until :meth:`switch`. If they are
         of a later one, it raises OtherGenerationError.
         """
-        self._horizon_ms, self._read_results = horizon_ms, read_results
+        self._sets_kept_ms, self._read_results = sets_kept_ms, read_results
         self._database, self._pipeline = database, pipeline
         self._present = frozenset(shapes)
         self._generation = generation.number
@@ -247,7 +247,8 @@ class Store:
             for rows in staged:
                 rows.add(kept_since)
             for entry, changes in adjusted:
-                Adjusting(self._connection, self.tables, entry, self._horizon_ms, reread).apply(changes)
+                kept_ms = self._sets_kept_ms(entry.shape.aggregate)
+                Adjusting(self._connection, self.tables, entry, kept_ms, reread).apply(changes)
             for entry, own in homes:
                 if entry.running:
                     OpenRows(self._connection, self.tables, entry).follow(own)

@@ -24,7 +24,8 @@ class MarkRules:
     def __init__(self, versions: Sequence[ConfigVersion], plans: Plans, *, has_ledger: bool) -> None:
         self._plans, self._has_ledger = plans, has_ledger
         self._measures = list(map(measures_of, plans.all))
-        self._horizons = np.array([[version.pipeline.source.horizon] for version in versions])
+        self._kept_ms = [np.array([version.sets_kept_ms(plan.window) for version in versions]) for plan in plans.all]
+        """For each aggregate, a row for each version: the least and the most time for which it has kept sets."""
         starts = [version.started_ms for version in versions[1:]]
         self._from = np.array([[NEVER], *([NEVER if ms is None else ms - MAX_CLOCK_SKEW_MS] for ms in starts)])
         self._exact_from = versions[-1].exact_from_ms
@@ -45,11 +46,12 @@ class MarkRules:
         def note(chosen: Mask, detail: str) -> None:
             wrong.update(dict.fromkeys(written.numbers[chosen].tolist(), detail))
 
-        if self._has_ledger and not self._is_mixed and len(self._plans.versions_of(index)) == len(self._horizons):
+        if self._has_ledger and not self._is_mixed and len(self._plans.versions_of(index)) == len(self._from):
             note(written.is_partial, "it is marked as partial, but no upgrade has changed its aggregate")
         writers = self._writers(written, messages)
-        is_within = written.late_by <= np.where(writers, self._horizons, FOREVER).min(axis=0)
-        is_beyond = written.late_by > np.where(writers, self._horizons, NEVER).max(axis=0)
+        least_ms, most_ms = np.hsplit(self._kept_ms[index], 2)
+        is_within = written.late_by <= np.where(writers, least_ms, FOREVER).min(axis=0)
+        is_beyond = written.late_by > np.where(writers, most_ms, NEVER).max(axis=0)
         columns, unmarked = [*rows.measures], np.zeros(len(rows.starts), bool)
         first_added = len(measures) - len(self._plans.all[index].added)
         for at, measure in enumerate(measures):
@@ -67,6 +69,10 @@ class MarkRules:
             columns[at] = measure.marked(columns[at], marks)
         return rows._replace(measures=columns)
 
+    def have_true_lateness(self, written: OutputGroup) -> Mask:
+        """Whether each output says how late it was. One whose set is dropped may claim to be just too late for it."""
+        return ~np.isin(written.late_by - 1, self._kept_ms[written.aggregate])
+
     def _are_exact(self, written: OutputGroup, messages: Sequence[Message], since_ms: int) -> Mask:
         """Whether each output is certainly of a release that writes remainders."""
         if since_ms == 0:
@@ -81,8 +87,9 @@ class MarkRules:
         There is a single column if that does not matter.
         """
         has_all = len(written.measures) == len(self._measures[written.aggregate])
-        if has_all and self._horizons.min() == self._horizons.max():
-            return np.ones((len(self._horizons), 1), bool)
+        kept_ms = self._kept_ms[written.aggregate]
+        if has_all and (kept_ms == kept_ms[0]).all():
+            return np.ones((len(kept_ms), 1), bool)
         at = np.array([appended_at(messages[number]) for number in written.numbers.tolist()], np.int64)
         writers: Mask = (at == FOREVER) | ((self._from <= at) & (at <= self._until))
         return writers

@@ -296,10 +296,11 @@ class RunningCount:
         If the job still had one of them, its window cannot be proven, and becomes a suspect.
         """
         if self._forget == "eagerly" and clock_ms is not None:
-            for table in self._tables:
+            for plan, table in zip(self._plans.all, self._tables, strict=True):
                 if len(table.sets.values) > KEPT_VALUES:
-                    through = clock_ms - self._source.horizon - table.windows.longest_ms - self._source.out_of_orderness
-                    through -= through % (self._source.horizon // 4 + 1)  # each step copies the sets
+                    kept_ms = plan.window.sets_kept_ms(self._source.horizon)
+                    through = clock_ms - kept_ms - table.windows.longest_ms - self._source.out_of_orderness
+                    through -= through % (kept_ms // 4 + 1)  # each step copies the sets
                     table.sets.forget(table.windows.start_of(max(0, min(through, MAX_EVENT_TIME_MS))))
 
     def take_given_up(self, runs: Sequence[Run], given_up: Mapping[RecordId, Reject]) -> None:
@@ -368,8 +369,7 @@ class RunningCount:
             # All buckets share one watermark. An output of a window proves that all earlier windows are closed.
             name, ends = self._identities[index], self._tables[index].windows.end_of(rows.starts)
             closed[name] = int(ends[ends <= latest].max(initial=closed.get(name, 0)))
-            # An output whose set is dropped may claim to be just beyond the horizon.
-            watermarks = (ends - 1 + written.late_by)[written.late_by != self._source.horizon + 1]
+            watermarks = (ends - 1 + written.late_by)[self._marks.have_true_lateness(written)]
             self._watermark.note_outputs(int(watermarks[watermarks < latest].max(initial=NEVER)))
             self._tables[index].find(shared := self._shared(index, rows))
             self._state.results += len(shared.starts) if are_results else 0
@@ -438,8 +438,9 @@ class RunningCount:
             verdicts.append(verdict)
             self._report_windows(plan, verdict)
             if (table := self._tables[index]).has_sets and self._forget == "safely":
-                # The job keeps a set while its watermark is at most the horizon past the window's last millisecond.
-                through = min(watermark - self._source.horizon, closed_through, MAX_EVENT_TIME_MS)
+                # The job keeps a set while its watermark is at most so far past the window's last millisecond.
+                kept_ms = plan.window.sets_kept_ms(self._source.horizon)
+                through = min(watermark - kept_ms, closed_through, MAX_EVENT_TIME_MS)
                 table.sets.forget(table.windows.start_of(through) if through > 0 else NEVER)
                 state.forgotten[self._identities[index]] = table.sets.forgotten
         for difference in self.rejects.judge(is_next=is_next, is_final=is_final):

@@ -108,11 +108,9 @@ class Entries:
                 events += [watched[entry.id].begin, watched[entry.id].end] if entry.id in watched else []
                 times += [time for at in events for time in (at - longest, at + 1)]
                 # Settling also concerns the windows whose sets the job still has.
-                times += (
-                    []
-                    if entry.taken
-                    else [entry.cut.closed_until - self._pipeline.source.horizon - longest, entry.cut.closed_until]
-                )
+                if not entry.taken:
+                    kept_ms = max(self._pipeline.source.horizon, longest)
+                    times += [entry.cut.closed_until - kept_ms - longest, entry.cut.closed_until]
         return Scope.of(min(times), max(times), pipelines) if times and self._is_indexed else None
 
     def _prove(

@@ -48,7 +48,7 @@ class Marks(NamedTuple):
 
     - ``counts``: their numbers of records
     - ``is_bound``, ``is_partial``: whether they mark the measure as a lower bound, or as partial
-    - ``is_within``, ``is_beyond``: whether they are certainly within the horizon, or certainly later
+    - ``is_within``, ``is_beyond``: whether they are certainly in time for their sets, or certainly later
     """
 
     counts: Ints
@@ -76,7 +76,7 @@ class Measure(ABC):
     - ``described``: how outputs write it, for people
     - ``is_cancellable``: whether records and outputs that agree can be left out, without an effect on the verdict on
       the rest of their window. Not so for a rounded sum or a minimum.
-    - ``needs_sets``: whether it remembers values until the horizon
+    - ``needs_sets``: whether it remembers the values of closed windows
     - ``is_additive``: whether adjustments have its difference. ``has_remainder``: whether it has a sum of floats.
     - ``is_in_books``: whether the books show its total
     - ``presence``: the column of a view that is NULL if an output lacks the measure

@@ -30,7 +30,7 @@ class _Sides(NamedTuple):
     Of the outputs:
 
     - ``found``: their distinct counts; ``bounds``: how many are marked as lower bounds; ``hidden``: their records
-    - ``room``: records that may have a value, which are all but those beyond the horizon without a mark
+    - ``room``: records that may have a value, which are all but those too late for their set and without a mark
     - ``failed``: records with a value that the job has failed on
     """
 
@@ -127,8 +127,11 @@ class Distinct(Measure):
         has_values = columns["found"] > 0
         yield columns["found"] > marks.counts, f"its {self} is greater than its count"
         yield marks.is_bound & has_values, f"its {self} is marked as a lower bound, but is not 0"
-        yield marks.is_beyond & has_values, f"its {self} is not 0, but it is later than source.horizon"
-        yield marks.is_bound & marks.is_within, f"its {self} is marked as a lower bound, but is within source.horizon"
+        yield marks.is_beyond & has_values, f"its {self} is not 0, but it is later than the job keeps values"
+        yield (
+            marks.is_bound & marks.is_within,
+            f"its {self} is marked as a lower bound, but its set was still kept",
+        )
 
     def agree(self, expected: Columns, found: Columns, outputs: Ints) -> Mask:
         """The count must be right whether or not the unsure values were new."""

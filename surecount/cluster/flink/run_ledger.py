@@ -160,6 +160,11 @@ class Run:
         return self.versions.get("surecount", "").startswith(("0.1.", "0.2.", "0.3."))
 
     @property
+    def kept_sets_for_horizon(self) -> bool:
+        """Whether its release kept the distinct values of a closed window only for ``source.horizon``."""
+        return self.versions.get("surecount", "0.1.").startswith(("0.1.", "0.2.", "0.3.", "0.4.", "0.5."))
+
+    @property
     def writes_remainders(self) -> bool:
         """Whether its release is known to write the remainders of float sums."""
         return not self.versions.get("surecount", "0.1.").startswith(("0.1.", "0.2."))

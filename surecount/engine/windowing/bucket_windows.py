@@ -31,7 +31,7 @@ _STEP_ROWS = 20_000
 _SETS = 8
 """So many bytes of sets are counted in the time in which one of rows is written as results."""
 _FORGETTINGS = 32
-"""How often old sets are dropped within a horizon."""
+"""How often old sets are dropped within the time for which they are kept."""
 _JOINED_BYTES = SMALL_BYTES // 2
 """Smaller pages of several senders become one segment. A larger one is worth its own, and is not decoded."""
 _NOT_TOLD = (-1, NO_WATERMARK)
@@ -60,6 +60,8 @@ class BucketWindows:
         self._counting = families.of(spec.aggregates)
         self._families = {family.signature: family for family in (*self._counting, *families.of(changes.removed))}
         self._measures = {one.name: families.listed_measures(one) for one in (*changes.removed, *spec.aggregates)}
+        with_sets = [family for family in self._families.values() if family.with_sets]
+        self._longest_kept_ms = max(map(self._kept_ms, with_sets), default=0)
         # Decoded manifests, until they are read again.
         self._written: dict[bytes, WindowState] = {}
 
@@ -124,8 +126,8 @@ class BucketWindows:
                 return self._finish(state, step)
         for trees in self._trees(state):
             for sets in trees.sets:
-                if self._forget_at(sets.first) <= watermark:
-                    state.forgotten = max(state.forgotten, sets.drop(watermark - self._spec.horizon_ms))
+                if self._forget_at(trees.family, sets.first) <= watermark:
+                    self._note_forgotten(state, trees.family, sets.drop(watermark - self._kept_ms(trees.family)))
         return self._finish(state, step)
 
     def close_all(self, watermark: int) -> Iterator[Emitted]:
@@ -189,7 +191,8 @@ class BucketWindows:
     def _finish(self, state: WindowState, step: Step) -> Step:
         times = [NEVER]
         for trees in self._trees(state):
-            times += [trees.rows.first - (trees.rows.size > 0), *(self._forget_at(sets.first) for sets in trees.sets)]
+            times.append(trees.rows.first - (trees.rows.size > 0))
+            times += [self._forget_at(trees.family, sets.first) for sets in trees.sets]
         step.timer = None if min(times) == NEVER else min(times)
         self._write(state)
         return step
@@ -197,9 +200,21 @@ class BucketWindows:
     def _trees(self, state: WindowState) -> list[FamilyTrees]:
         return [state.trees_of(self._families[name], self._store) for name in state.trees if name in self._families]
 
-    def _forget_at(self, end: int) -> int:
-        """Return a watermark at which a correction of a window with this end is later than the horizon."""
-        return end + self._spec.horizon_ms + -end % max(1, self._spec.horizon_ms // _FORGETTINGS)
+    def _kept_ms(self, family: Family) -> int:
+        return family.window.sets_kept_ms(self._spec.horizon_ms)
+
+    def _forget_at(self, family: Family, end: int) -> int:
+        """Return a watermark at which a correction of a window with this end is too late for its sets."""
+        kept_ms = self._kept_ms(family)
+        return end + kept_ms + -end % max(1, kept_ms // _FORGETTINGS)
+
+    def _note_forgotten(self, state: WindowState, family: Family, end: int) -> None:
+        """Note that a family's windows up to this end lack values."""
+        if self._kept_ms(family) == self._longest_kept_ms:  # so they are too old for all other families, too
+            state.forgotten = max(state.forgotten, end)
+            return
+        for member in family.members:
+            state.forgotten_by[member.name] = max(state.forgotten_by.get(member.name, end), end)
 
     def _results(self, state: WindowState, until: int) -> Iterator[Emitted]:
         for trees in self._trees(state):
@@ -220,13 +235,13 @@ class BucketWindows:
         is_late = page.times <= until
         if not is_late.all():
             trees.rows.add(page.take(np.flatnonzero(~is_late)))
-        forgotten = NO_WATERMARK
+        forgotten, kept_ms = NO_WATERMARK, self._kept_ms(trees.family)
         if trees.sets:
             # Flink's watermark starts again after a restore. The windows must not open then, and count values again.
             state.closed = max(state.closed, int(page.times[is_late].max()))
-            forgotten = min(until, max(state.forgotten, until - self._spec.horizon_ms - 1))
+            forgotten = min(until, max(state.forgotten_in(trees.family), until - kept_ms - 1))
             is_known = page.times > forgotten
-            state.forgotten = int(page.times[~is_known].max(initial=state.forgotten))
+            self._note_forgotten(state, trees.family, int(page.times[~is_known].max(initial=NO_WATERMARK)))
             counts = {}
             for measure, sets, data in zip(trees.family.with_sets, trees.sets, combined.values, strict=True):
                 values = SetPage.decode(data)
@@ -237,7 +252,7 @@ class BucketWindows:
         page = page.in_order(np.flatnonzero(is_late))
         late_by_ms = until - page.times[page.runs]
         is_beyond = page.times[page.runs] <= forgotten
-        late_by_ms[is_beyond] = np.maximum(late_by_ms[is_beyond], self._spec.horizon_ms + 1)
+        late_by_ms[is_beyond] = np.maximum(late_by_ms[is_beyond], kept_ms + 1)
         return Emitted(page, self._marks(state, page, is_result=False), late_by_ms, forgotten)
 
     def _starting(self, state: WindowState) -> Iterator[tuple[dict[str, list[int]], str]]:

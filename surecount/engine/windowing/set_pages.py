@@ -3,7 +3,7 @@
 The values lie in the order of their rows (:mod:`surecount.engine.windowing.window_pages`), and may repeat.
 
 - While a window is open, nobody needs to know which values are new. They are appended.
-- Closing counts the values of a page of rows, a leaf at a time. They stay in the tree until the horizon has passed.
+- Closing counts the values of a page of rows, a leaf at a time. They stay in the tree for late values.
 - A late value is looked up at once.
 """
 

@@ -43,7 +43,7 @@ _log = logging.getLogger(__name__)
 def read_manifest(data: bytes) -> WindowState:
     """Decode a manifest of any version. Raises UnknownVersionError."""
     content = orjson.loads(data)
-    if (version := content.pop("v")) == VERSION:
+    if (version := content.pop("v")) in (3, VERSION):
         return WindowState.from_json(content)
     if version not in (1, 2):
         raise UnknownVersionError(f"the window manifest has version {version}; this code reads versions 1 to {VERSION}")

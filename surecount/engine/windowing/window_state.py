@@ -1,7 +1,9 @@
-"""The window manifest of one bucket, version 3. It is JSON, and does not grow with windows or keys.
+"""The window manifest of one bucket, version 4. It is JSON, and does not grow with windows or keys.
 
 - ``closed``: windows that end by this time are closed, although Flink's watermark starts again after a restore.
-- ``forgotten``: the latest end of a window whose sets of distinct values are gone.
+- ``forgotten``: the latest end of a window whose sets of distinct values are gone, in all aggregates.
+- ``forgotten_by``: ``{aggregate:ms}``, a later end for aggregates that keep their sets for a shorter time than others.
+  Without any, the manifest lacks this member, and is written as version 3.
 - ``trees``: ``{signature:[number,root,…]}`` for each family that has rows or values
   (:mod:`surecount.engine.windowing.families`). The first root is that of its rows, whose segments are named
   ``wNUMBER.0|…``. One for each ``distinct`` measure follows (:mod:`surecount.engine.state.page_tree`).
@@ -26,7 +28,7 @@ from surecount.engine.windowing.families import Family
 from surecount.engine.windowing.set_pages import SetTree
 from surecount.engine.windowing.window_pages import WindowFormat, WindowPage
 
-VERSION = 3
+VERSION = 4
 NO_WATERMARK = -NEVER
 
 
@@ -45,6 +47,7 @@ class WindowState:
 
     closed: int = NO_WATERMARK
     forgotten: int = NO_WATERMARK
+    forgotten_by: dict[str, int] = field(default_factory=dict)
     trees: dict[str, tuple[int, list[Root]]] = field(default_factory=dict)
     measures: dict[str, list[list[str]]] = field(default_factory=dict)
     started: dict[str, list[int]] = field(default_factory=dict)
@@ -61,7 +64,17 @@ class WindowState:
         """Drop the families that have nothing, and encode it."""
         self.trees = {name: tree for name, tree in self.trees.items() if any(root.node.contents for root in tree[1])}
         trees = {name: [number, *map(Root.to_json, roots)] for name, (number, roots) in self.trees.items()}
-        return orjson.dumps({"v": VERSION, **vars(self), "trees": trees})
+        self.forgotten_by = {name: end for name, end in self.forgotten_by.items() if end > self.forgotten}
+        content = {"v": VERSION, **vars(self), "trees": trees}
+        if not self.forgotten_by:  # so that a job of 0.5.0 can take over again
+            del content["forgotten_by"]
+            content["v"] = 3
+        return orjson.dumps(content)
+
+    def forgotten_in(self, family: Family) -> int:
+        """Return the latest end of a window of a family whose sets are gone."""
+        own = (self.forgotten_by.get(member.name, NO_WATERMARK) for member in family.members)
+        return max(self.forgotten, *own)
 
     def trees_of(self, family: Family, store: Store) -> FamilyTrees:
         """Return the trees of a family. Their roots are part of this manifest."""

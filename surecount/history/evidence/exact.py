@@ -24,7 +24,7 @@ _CODE_OF_MARK = {"partial_measures": PARTIAL, "without_sum": PARTIAL}
 _PROBLEMS = {
     UNSETTLED: "a min, max, latest or distinct of {names} is unsettled, and may be wrong",
     PARTIAL: "rows of {names} are marked as partial",
-    LOWER_BOUND: "a distinct count of {names} is only a lower bound, as records came later than source.horizon",
+    LOWER_BOUND: "a distinct count of {names} is only a lower bound, as records came very late",
 }
 
 

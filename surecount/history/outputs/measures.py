@@ -333,7 +333,7 @@ class _Distinct(Kind):
 
     def roles(self) -> dict[str, Role]:
         counted = "number of distinct values of {}; never add up rows"
-        too_late = "whether values of {} came after the horizon, so that there may be more distinct ones"
+        too_late = "whether values of {} came too late, so that there may be more distinct ones"
         return {
             "distinct": Role("distinct", "add", "number", counted, is_count=True),
             LOWER_BOUND: Role("distinct", "greatest", "flag", too_late),

@@ -68,8 +68,11 @@ class Merging:
         if late_by_ms is None:
             self.results[partition, offset] = total
 
-    def total(self, corrections: Sequence[Correction], horizon_ms: int) -> Total | None:
-        """The total, given all corrections and adjustments. None if there are only adjustments without a total."""
+    def total(self, corrections: Sequence[Correction], kept_ms: int) -> Total | None:
+        """The total, given all corrections and adjustments. None if there are only adjustments without a total.
+
+        ``kept_ms`` is how long the job keeps the sets of distinct values after the window's end.
+        """
         later = [one for one in corrections if self.is_later(one)]
         if self.newest is None:
             row = self.ordinary
@@ -79,7 +82,7 @@ class Merging:
             ordinary = [(one, 0) for one in self.later_results().values()]
             ordinary += [(_not_partial(one.total), one.late_by_ms) for one in later if not one.adjustment]
             for total, late_by_ms in ordinary:
-                more = _unsettled(total) if late_by_ms <= horizon_ms else total
+                more = _unsettled(total) if late_by_ms <= kept_ms else total
                 # An empty total has no record that could lack a measure.
                 row = row.plus(more) if row.count else more.changed_by(row)
         if row is None:
@@ -121,13 +124,13 @@ class Merged:
     lacking: dict[Name, Any] = field(default_factory=dict)
 
 
-def merge(outputs: Iterable[Output], horizon_ms: int, decimals: Collection[str] = ()) -> Merged:
+def merge(outputs: Iterable[Output], kept_ms: int, decimals: Collection[str] = ()) -> Merged:
     """Merge the outputs of a key and window. ``decimals`` are the fields of that type. Raises as ``read_output``."""
     read = [(output.partition, output.offset, read_output(parse(output.value))) for output in outputs]
-    return merge_parsed(read, horizon_ms, decimals)
+    return merge_parsed(read, kept_ms, decimals)
 
 
-def merge_parsed(outputs: Sequence[tuple[int, int, Parsed]], horizon_ms: int, decimals: Collection[str] = ()) -> Merged:
+def merge_parsed(outputs: Sequence[tuple[int, int, Parsed]], kept_ms: int, decimals: Collection[str] = ()) -> Merged:
     """Merge outputs, each after its partition and offset."""
     if len(outputs) == 1 and outputs[0][2][2] is None:
         total = outputs[0][2][0]
@@ -140,7 +143,7 @@ def merge_parsed(outputs: Sequence[tuple[int, int, Parsed]], horizon_ms: int, de
         if late_by_ms is not None:
             corrections.append(Correction(partition, offset, late_by_ms, adjustment.id if adjustment else None, part))
         added = added.joined(part)
-    whole = merging.total(corrections, horizon_ms)
+    whole = merging.total(corrections, kept_ms)
     for part in (*merging.later_results().values(), *(one.total for one in corrections if merging.is_later(one))):
         since = since.joined(part)
     total = (whole or added).with_decimals(decimals)

@@ -62,14 +62,14 @@ class Written:
 
     cell: Cell
     outputs: list[Output]
-    horizon_ms: int
+    sets_kept_ms: int
     decimals: Collection[str]
     zone: str = "UTC"
 
     def merged(self) -> Merged:
         """Merge them. Raises SurecountError if one cannot be read."""
         try:
-            return merge(self.outputs, self.horizon_ms, self.decimals)
+            return merge(self.outputs, self.sets_kept_ms, self.decimals)
         except UNREADABLE as error:
             problem = f"an output of {self.cell.named(self.zone)} cannot be read: {error!r}"
             raise SurecountError(problem, _FOREIGN, exit_code=1) from None
@@ -128,10 +128,11 @@ def grouped(pipeline: Pipeline, rows: Iterable[tuple[Any, ...]]) -> Iterator[Wri
         for aggregate in pipeline.spec().aggregates
     }
     zones = {name: zone_of(pipeline, name) for name in decimals}
-    horizon_ms = pipeline.source.horizon
+    spec = pipeline.spec()
     for cell, group in groupby(rows, itemgetter(0, 1, 2, 3)):
         outputs = [Output(*row[4:]) for row in group]
-        yield Written(Cell(*cell), outputs, horizon_ms, decimals.get(cell[0], ()), zones.get(cell[0], "UTC"))
+        kept_ms = spec.sets_kept_ms(cell[0])
+        yield Written(Cell(*cell), outputs, kept_ms, decimals.get(cell[0], ()), zones.get(cell[0], "UTC"))
 
 
 def cell_of(value: bytes) -> tuple[str, int, int, bytes]:

@@ -37,19 +37,22 @@ def replaced(pipeline: Pipeline, journal: Journal) -> list[Span]:
     """The windows with ``distinct`` whose totals an entry may have replaced while the job had their sets.
 
     A late record makes such a window unsettled: the job knows only its own set. Windows are left out if ``close`` has
-    settled them after their horizon.
+    settled them after the job had dropped their sets.
     """
-    found = []
-    for aggregate in pipeline.spec().aggregates:
+    found, spec = [], pipeline.spec()
+    for aggregate in spec.aggregates:
         if not all(KINDS[measure.kind].is_mergeable for measure in aggregate.measures):
             for entry in journal.own:
                 if isinstance(entry, Recount | Void) and aggregate.name in entry.counts:
                     until = entry.cut.closed_until
-                    near = Span(aggregate.name, until - pipeline.source.horizon - aggregate.window.longest_ms, until)
+                    since = until - spec.sets_kept_ms(aggregate.name) - aggregate.window.longest_ms
+                    near = Span(aggregate.name, since, until)
                     spans = entry.spans if isinstance(entry, Recount) else (near,)
                     found += [near for span in spans if span.aggregate == near.aggregate and span.end > near.begin]
-    final_ms = settled.cut.closed_until - pipeline.source.horizon if (settled := journal.before_last_close) else 0
-    return [span for span in dict.fromkeys(found) if span.end >= final_ms]
+    found = [*dict.fromkeys(found)]
+    if (settled := journal.before_last_close) is None:
+        return [span for span in found if span.end >= 0]
+    return [span for span in found if span.end + spec.sets_kept_ms(span.aggregate) >= settled.cut.closed_until]
 
 
 @dataclass(frozen=True)

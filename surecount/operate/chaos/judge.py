@@ -12,7 +12,7 @@ Rules for the final records, each with the kind of its violations:
    each key that a closed window lacks is ``lost``. Answers with unknown amounts are skipped. If an answer names
    its keys, these are the expected ones, each with its own count and sums. If the count is right, so are the other
    measures (``wrong_measure``). A distinct count may lack a value for each record that is marked as a lower bound.
-   Corrections have this mark if they come after the horizon, and only then (``lower_bound``).
+   Corrections have this mark if they come after their set is gone, and only then (``lower_bound``).
 2. A window has at most one result (``doubled``).
 3. There are as many rejects of each reason as expected (``rejected``), and the books have as many filtered records
    for each aggregate (``filtered``).

@@ -53,7 +53,7 @@ def _shown(value: Any) -> str:
 
 
 def _of_set(kind: str, name: str, right: int, parts: Sequence[Window]) -> Iterator[str]:
-    """A lower bound may lack one value for each record that came after the horizon, and no more."""
+    """A lower bound may lack one value for each record that came after its set was gone, and no more."""
     found = sum(part.measures[kind][name] for part in parts)
     uncounted = sum(part.records for part in parts if name in part.lower_bound)
     if not right - uncounted <= found <= right:
@@ -62,9 +62,10 @@ def _of_set(kind: str, name: str, right: int, parts: Sequence[Window]) -> Iterat
 
 
 def wrong_marks(aggregate: Aggregate, horizon_ms: int, part: Window) -> Iterator[str]:
-    """Describe how a result or correction breaks the rules for values that come after the horizon."""
-    is_beyond = part.late_by_ms > horizon_ms
-    when = f"{part.late_by_ms:,} ms late, with a horizon of {horizon_ms:,} ms"
+    """Describe how a result or correction breaks the rules for values that come after their set is gone."""
+    kept_ms = aggregate.window.sets_kept_ms(horizon_ms)
+    is_beyond = part.late_by_ms > kept_ms
+    when = f"{part.late_by_ms:,} ms late, with values kept for {kept_ms:,} ms"
     for kind, field in ((measure.kind, measure.field) for measure in aggregate.with_sets):
         is_marked = field.name in part.lower_bound
         if is_marked and not is_beyond:

@@ -207,6 +207,20 @@ def test_a_kept_set_follows_a_new_horizon(horizon_ms: int, last: tuple[int, int,
     assert operator.segments() == []
 
 
+def test_each_aggregate_keeps_its_sets_for_one_more_window() -> None:
+    short = aggregate([Measure("distinct", TEXT)], key=())
+    both = spec(short, replace(short, name="long", window_ms=1_000), horizon_ms=100)
+    operator = WindowsOperator(both)
+    operator.send([{"ts": 1, "s": "a"}, {"ts": 1_010, "s": "a"}])
+    operator.advance(1_999)
+    # The short windows have lost their sets, also one that ends after the long window. No horizon brings them back.
+    operator.upgrade(replace(both, horizon_ms=5_000))
+    operator.send([{"ts": 1, "s": "a"}, {"ts": 1, "s": "b"}])
+    late = {one["aggregate"]: one for one in operator.outputs if "late_by_ms" in one}
+    assert (late["long"]["distinct"], "lower_bound" in late["long"]) == ({"s": 1}, False)
+    assert (late["a"]["distinct"], "lower_bound" in late["a"]) == ({"s": 0}, True)
+
+
 def test_a_window_with_only_late_values_does_not_open_after_a_restore() -> None:
     operator = WindowsOperator(one("distinct"))
     operator.advance(60)

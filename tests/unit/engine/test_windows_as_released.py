@@ -40,7 +40,7 @@ def upgraded(chance, aggregates, name):
         case 0 if len(aggregates) > 1:
             new = []
         case 1:
-            new = [replace(old, window_ms=old.window_ms * 2)]
+            new = [replace(old, window_ms=min(old.window_ms * 2, 100))]  # the release kept sets only for the horizon
         case 2:
             more = aggregate([*dict.fromkeys([*old.measures, chance.choice(ALL)])], old.name, old.key)
             new = [replace(more, window_ms=old.window_ms, where=old.where)]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from surecount.cluster.flink.run_ledger import Moved, Run
-from surecount.history.ledger import past
+from surecount.history.ledger import past, versions
 from surecount.history.versions import LostAtStart, Moment
 from surecount.model import config
 from surecount.model.config.stored import config_of
@@ -59,3 +59,16 @@ def test_ids_and_offsets_from_before_a_recovery_are_ignored() -> None:
     assert past(PIPELINE, PIPELINE.ingest_job, [FIRST, moved]).topic_ids == {}
     third = run(3, {"in": 7}, {"in": 0}, recovery_number=1)
     assert past(PIPELINE, PIPELINE.ingest_job, [FIRST, moved, third]).moments == [Moment(3_000, {("in", 0): 7})]
+
+
+def test_the_first_run_that_keeps_sets_for_one_more_window_begins_a_version() -> None:
+    aggregate = {"name": "a", "key": [], "distinct": ["user"], "window": "1 month"}
+    source = {"topics": ["in"], "event_time": "kafka", "horizon": "1 h"}
+    monthly = config.parse({"name": "shop", "source": source, "aggregate": [aggregate]}, "test")
+    runs = [
+        run(number, {"in": number}, {}, config=config_of(monthly), versions={"surecount": release})
+        for number, release in enumerate(("0.4.0", "0.5.0", "0.6.0"), 1)
+    ]
+    window = monthly.aggregate[0].windows
+    kept = [version.sets_kept_ms(window) for version in versions(monthly.aggregate_job, runs)]
+    assert kept == [(3_600_000, 3_600_000), (31 * 86_400_000, 31 * 86_400_000)]

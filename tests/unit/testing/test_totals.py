@@ -25,10 +25,10 @@ zone = "Europe/Berlin"
 """
 LINES = [
     {"time": "2025-03-02T00:00:00Z", "user": "a", "n": 1},
-    {"$watermark": "2025-03-31T22:30:00Z"},
+    {"$watermark": "2025-04-30T22:30:00Z"},
     {"time": "2025-03-31T21:59:00Z", "user": "b", "n": 2},
     {"time": "2025-03-03T00:00:00Z", "user": "a", "n": 9},
-    {"$watermark": "2025-03-31T23:30:00Z"},
+    {"$watermark": "2025-05-01T22:30:00Z"},
     {"time": "2025-03-04T00:00:00Z", "user": "c", "n": 2},
 ]
 TOTAL = {
@@ -41,7 +41,7 @@ TOTAL = {
 
 def test_a_total_merges_each_measure_and_marks_a_lower_bound(tmp_path):
     (file := tmp_path / "bill.toml").write_text(PIPELINE)
-    marks = iter([Watermark(1_743_460_200_000), Watermark(1_743_463_800_000)])
+    marks = iter([Watermark(1_746_052_200_000), Watermark(1_746_138_600_000)])
     outcome = run(file, [next(marks) if "$watermark" in line else Record(line) for line in LINES])
     assert [one["distinct"]["user"] for one in outcome.corrections] == [1, 0, 0]
     assert outcome.totals() == [TOTAL]
@@ -62,7 +62,7 @@ def test_a_case_may_expect_totals_beside_results_or_instead_of_them(tmp_path):
 def test_a_float_total_is_rounded_once(tmp_path):
     (file := tmp_path / "bill.toml").write_text(PIPELINE + 'sum = [{ field = "n", type = "float" }]')
     records = [Record(LINES[0] | {"n": amount}) for amount in (-1e16, 23.301, 1e16)]
-    outcome = run(file, [*records[:2], Watermark(1_743_460_200_000), records[2]])
+    outcome = run(file, [*records[:2], Watermark(1_746_052_200_000), records[2]])
     assert [one["sum"]["n"] for one in outcome.results + outcome.corrections] == [-9999999999999976.0, 1e16]
     [total] = outcome.totals()
     assert total["sum"]["n"] == total["avg_of"]["n"]["sum"] == 23.301

@@ -4,7 +4,7 @@ import { element, keyText, number, shortened, visible } from "./show.js";
 
 const KINDS = ["sum", "min", "max", "avg", "latest", "distinct"];
 const MARKS = {
-  lower_bound: "≥ marks a lower bound: records came later than the horizon, and their values may be new.",
+  lower_bound: "≥ marks a lower bound: records came very late, and their values may be new.",
   not_merged: "– stands for a distinct count over several keys or windows, which cannot be added up. Choose a key to see its windows.",
   partial_measures: "A partial measure was added by an upgrade, and lacks the earlier records.",
   unsettled: "An unsettled measure may still have void events, or count a value twice. Run surecount void --settle, or surecount recount.",

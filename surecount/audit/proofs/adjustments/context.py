@@ -173,17 +173,17 @@ class Context:
             self._truths[version] = Truth(self.pipeline, spec=pipeline.spec())
         return self._truths[version]
 
-    def merged_at(self, entry: Entry, outputs: Sequence[Output]) -> tuple[Merged, Stated | None]:
+    def merged_at(self, entry: Entry, aggregate: str, outputs: Sequence[Output]) -> tuple[Merged, Stated | None]:
         """The outputs of a window before an entry's cut, with the entry's own; and the total that these have."""
         as_of = self.as_of(entry.cut.outputs)
         own = [one for one in outputs if one.adjustment and one.adjustment.entry == entry.id]
         total = next((one.adjustment.total for one in own if one.adjustment), None)
         earlier = [one for one in outputs if one.is_before(as_of)]
-        return self.merged([*earlier, *own]), total
+        return self.merged(aggregate, [*earlier, *own]), total
 
-    def merged(self, outputs: Sequence[Output]) -> Merged:
+    def merged(self, aggregate: str, outputs: Sequence[Output]) -> Merged:
         """Merge outputs of a window."""
-        return merged(outputs, self.pipeline.source.horizon)
+        return merged(outputs, self.pipeline.spec().sets_kept_ms(aggregate))
 
     def is_due(self, entry: Entry) -> bool:
         """Whether an entry is to be proven, and its positions mean something."""

@@ -62,8 +62,8 @@ class Merged(NamedTuple):
     is_shown: bool
 
 
-def merged(outputs: Sequence[Output], horizon_ms: int) -> Merged:
-    """Merge outputs of a key and window."""
+def merged(outputs: Sequence[Output], sets_kept_ms: int) -> Merged:
+    """Merge outputs of a key and window, whose sets the job keeps for ``sets_kept_ms`` after its end."""
     wholes = [one.adjustment for one in outputs if one.adjustment and one.adjustment.total]
     newest = max(wholes, key=lambda adjustment: adjustment.number, default=None)
     added, parts, changes = Tally(), [newest.total] if newest and newest.total else [], []
@@ -83,8 +83,9 @@ def merged(outputs: Sequence[Output], horizon_ms: int) -> Merged:
             parts.append(
                 output.stated._replace(is_partial=False, partial_measures=frozenset()) if is_judged else output.stated
             )
-            if newest and not output.stated.lower_bound and output.late_by_ms <= horizon_ms:
-                unsettled.update(name for name in output.stated.has if CLASSES[name[0]].needs_sets)
+            if newest and output.late_by_ms <= sets_kept_ms:
+                counted = output.stated.has - output.stated.lower_bound
+                unsettled.update(name for name in counted if CLASSES[name[0]].needs_sets)
     answer = together(parts)
     for change in changes:
         answer.tally.add(change.tally)

@@ -63,7 +63,7 @@ def judge_period(context: Context, entry: Close, window: Window, sheet: Sheet, o
     if not (rows or is_frozen):
         return
     as_of = context.as_of(entry.positions)
-    whole = context.merged([one for one in outputs if one.is_before(as_of)])
+    whole = context.merged(window[0], [one for one in outputs if one.is_before(as_of)])
     expected = int(is_frozen and whole.is_shown)
     wrong: Wrong | None = None
     if len(rows) != expected:

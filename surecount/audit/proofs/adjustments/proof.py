@@ -234,7 +234,7 @@ class _Prover:
             self._note_unsettled(window, outputs)
 
     def _note_unsettled(self, window: Window, outputs: Sequence[Output]) -> None:
-        context, whole = self._context, self._context.merged(outputs)
+        context, whole = self._context, self._context.merged(window[0], outputs)
         if whole.answer.unsettled and whole.answer.tally.count and not whole.is_open:
             last = max((one.adjustment for one in outputs if one.adjustment), key=lambda one: one.number)
             if context.proven < last.number <= len(self._journal.entries):

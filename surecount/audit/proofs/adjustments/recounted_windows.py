@@ -18,7 +18,7 @@ def judge_recount(context: Context, entry: Recount, window: Window, sheet: Sheet
     if (fields := context.fields.get((entry.id, *window[:2]))) is None:
         return  # an earlier aggregate with this name had other key fields
     own, names = sheet.tallies.get(("counted", entry.number), Tally()), [*fields]
-    whole, total = context.merged_at(entry, outputs)
+    whole, total = context.merged_at(entry, window[0], outputs)
     lacks_input, lacks_outputs = context.may_lack_input(entry, window[2]), context.may_lack_outputs(window)
     if total:
         wrong = compared(

@@ -197,13 +197,13 @@ def judge_void(context: Context, entry: Void, window: Window, sheet: Sheet, outp
     if wrong or not own or not (adjustment := own[0].adjustment):
         return
     rest = sheet.tallies.get(("rest", entry.number), Tally())
-    whole, total = context.merged_at(entry, outputs)
+    whole, total = context.merged_at(entry, window[0], outputs)
     if total:
         names = [name for name in additive(fields) if name in total.has]
         wrong = compared("its total is not what the outputs add up to", whole.added, total.tally, fields, names)
         found.judge("adjustment_differs", entry.id, window, wrong, may_be_deleted=lacks_outputs)
         as_of = context.as_of(entry.cut.outputs)
-        before = context.merged([one for one in outputs if one.is_before(as_of)]).answer
+        before = context.merged(window[0], [one for one in outputs if one.is_before(as_of)]).answer
         wrong = None if wrong or not is_counted else _wrong_total(rest, total, before, fields)
     else:
         wrong = _lacks_mark(rest, taken, whole.answer.unsettled, fields) if is_counted else None

@@ -38,9 +38,9 @@ def merge(one: Cells, other: Cells, *more: Cells) -> dict[str, Any]:
     return cells_of(together([*map(stated_of, rows)])) | {"late": sum(cells.get("late", 0) for cells in rows)}
 
 
-def adjusted(outputs: Sequence[tuple[Cells, Source]], horizon_ms: int) -> dict[str, Any]:
+def adjusted(outputs: Sequence[tuple[Cells, Source]], sets_kept_ms: int) -> dict[str, Any]:
     """The row of a key and window with adjustments. Empty if it must have none."""
-    whole = merged([_output(*one) for one in outputs], horizon_ms)
+    whole = merged([_output(*one) for one in outputs], sets_kept_ms)
     return cells_of(whole.answer) | {"late": whole.late} if whole.is_shown else {}
 
 
@@ -89,10 +89,10 @@ class MergedRows:
     outputs, and ``uncompared`` the old ones of keys that cannot be.
     """
 
-    def __init__(self, file: IO[bytes], horizon_ms: int = 3_600_000) -> None:
+    def __init__(self, file: IO[bytes], sets_kept_ms: Callable[[str], int] = lambda _: 3_600_000) -> None:
         self.old: Callable[[RowKey], bool] = lambda _: False
         self.compared = self.uncompared = 0
-        self._horizon_ms = horizon_ms
+        self._sets_kept_ms = sets_kept_ms
         self._of_keys = ByKey[RowKey, _Row](_Row, _IN_MEMORY, file)
         self._of_all_keys = ByKey[RowKey, _Row](_Row, _IN_MEMORY, file)
         self._columns: dict[object, set[str]] = {}
@@ -118,7 +118,7 @@ class MergedRows:
     def differences(self) -> Iterator[tuple[RowKey, Cells, Cells]]:
         """The rows that differ, with the expected and the found values that do."""
         for row_key, row in chain(self._of_keys, self._of_all_keys):
-            here, there = self._expected(row.outputs), row.found
+            here, there = self._expected(str(row_key[1]), row.outputs), row.found
             if row_key[0] == WINDOWS and self.old(row_key):
                 is_whole = not row.is_lacking and _is_whole(row.outputs, there)
                 self.compared += is_whole and bool(there)
@@ -129,9 +129,9 @@ class MergedRows:
             if here != there:
                 yield row_key, _unlike(here, there), _unlike(there, here)
 
-    def _expected(self, outputs: list[Any]) -> Cells:
+    def _expected(self, aggregate: str, outputs: list[Any]) -> Cells:
         if any(source is not None and source.entry for _, source in outputs):
-            return adjusted(outputs, self._horizon_ms)
+            return adjusted(outputs, self._sets_kept_ms(aggregate))
         rows: list[Cells] = [cells for cells, _ in outputs] or [{}]
         return merge(*rows) if len(rows) > 1 else rows[0]
 

@@ -136,7 +136,7 @@ class TableAudit:
         """Compare a database with the records up to its own positions. Raises SurecountError."""
         began = clock.monotonic()
         with TemporaryFile() as file, rare_garbage_collection():
-            rows = MergedRows(file, self._pipeline.source.horizon)
+            rows = MergedRows(file, self._pipeline.spec().sets_kept_ms)
             reading = self._read(opened, rows)
             contents, differing = reading.contents, rows.differences()
             unlike = [_difference(contents.store, *one) for one in islice(differing, NAMED)]

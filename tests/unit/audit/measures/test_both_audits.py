@@ -134,7 +134,7 @@ def test_a_wrong_value_is_found_and_named(topic: str, change: Any, mismatch: tup
 @pytest.mark.parametrize(
     ("topic", "offset", "change", "said"),
     [
-        ("corrections", 0, bounded, "distinct of user is marked as a lower bound, but is within source.horizon"),
+        ("corrections", 0, bounded, "distinct of user is marked as a lower bound, but its set was still kept"),
         ("corrections", 3, bounded, "lower_bound of user: expected false, found true"),
         ("corrections", 1, lambda output: output.pop("lower_bound"), "of user: expected"),
         ("corrections", 1, put("distinct", user=1), "its distinct of user is not 0"),
@@ -318,7 +318,20 @@ def test_a_lower_bound_is_held_to_the_horizon_of_the_run_that_wrote_it() -> None
     assert found_by_both(job, [cut]) == ([], [])
     job.edit("corrections", 1, lambda output: bounded(output) | {"late_by_ms": 3 * MINUTE})
     for [difference] in found_by_both(job, [cut]):
-        assert "is within source.horizon" in difference.detail
+        assert "its set was still kept" in difference.detail
+
+
+@pytest.mark.parametrize(("has_short_sets", "differences"), [(True, 0), (False, 1)])
+def test_a_run_of_an_earlier_release_has_kept_its_sets_only_for_the_horizon(has_short_sets, differences) -> None:
+    job = MeteredJob(DISTINCT, horizon=1)
+    job.checkpoint([event(0, user="a"), event(4, user="a")], 5)
+    cut = job.checkpoint([event(0, user="b")], 5)
+    (version,) = job.versions
+    source = version.pipeline.source.model_copy(update={"horizon": 10_000})
+    pipeline = version.pipeline.model_copy(update={"source": source})
+    job.versions = [replace(version, pipeline=pipeline, has_short_sets=has_short_sets)]
+    job.edit("corrections", 0, lambda output: output | {"late_by_ms": 30_000})  # within one more window
+    assert [*map(len, found_by_both(job, [cut]))] == [differences] * 2
 
 
 @pytest.mark.parametrize("count", [1, 3], ids=["dropped", "doubled"])

@@ -59,7 +59,7 @@ def test_the_watermark_of_ingest_ends_a_set_that_no_output_ends() -> None:
     with following(job) as step:
         behind_ingest(job, 0, event(0, user="a"))
         kept = []
-        for minute in (1, 3, 4, 5, 6):
+        for minute in (1, 3, 32, 33, 34):  # the set is kept for one more window
             behind_ingest(job, minute)
             kept.append(values_kept(step(moving(job.checkpoint()))))
     assert kept == [1, 1, 1, 1, 0]

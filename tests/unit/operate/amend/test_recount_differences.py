@@ -190,7 +190,7 @@ def test_a_total_is_merged_with_the_outputs_after_its_cut_in_any_order() -> None
         adjustment(4, {"id": "void-11"}, -1),
     ]
     for order in (outputs, outputs[::-1]):
-        merged = merge(order, horizon_ms=10)
+        merged = merge(order, kept_ms=10)
         assert merged.total.members() == {"count": 3, "sum": {}, "distinct": {"u": 4}, "unsettled": {"distinct": ["u"]}}
         assert (merged.late, merged.added.count, merged.is_open) == (3, 3, False)
     assert merge([adjustment(0, {"id": "void-1", "open": True}, -1)], 10).is_open

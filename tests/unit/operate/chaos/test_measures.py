@@ -105,11 +105,12 @@ def test_a_known_value_that_a_correction_counts_again_is_found(ran):
     assert [*violations(wanted, outputs)] == ["wrong_measure"]
 
 
-@pytest.mark.parametrize(("horizon_ms", "detail"), [(0, "is not marked as a lower bound"), (10**6, "though only")])
-def test_a_lower_bound_on_the_wrong_side_of_the_horizon_is_found(ran, horizon_ms, detail):
+@pytest.mark.parametrize(("late_by_ms", "detail"), [(10**6, "is not marked as a lower bound"), (1, "though only")])
+def test_a_lower_bound_on_the_wrong_side_of_the_horizon_is_found(ran, late_by_ms, detail):
     wanted, outputs = ran
     outputs = [one for one in outputs if "late_by_ms" not in one or not one["distinct"]["user"]]
-    found = violations(replace(wanted, closed_ms=0, spec=replace(wanted.spec, horizon_ms=horizon_ms)), outputs)
+    outputs = [one | {"late_by_ms": late_by_ms} if "late_by_ms" in one else one for one in outputs]
+    found = violations(replace(wanted, closed_ms=0), outputs)
     assert detail in found["lower_bound"]
 
 
