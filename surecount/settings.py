@@ -372,8 +372,8 @@ class Source(TypedDict, total=False):
     to `topics.clean`. Default: `inline`, unless the file names `topics.clean` or `topics.duplicates`, or has no
     `event_id`. Only `rebuild` changes it."""
     horizon: str
-    """How far apart the event times of two copies may be, and how long the distinct values of closed windows are kept.
-    Longer: more memory; for old copies, prefer `remember`. (1 s to 400 d)"""
+    """How far apart the event times of two copies may be, and the least time for which a closed window's distinct
+    values are kept. Longer: more memory; for old copies, prefer `remember`. (1 s to 400 d)"""
     remember: str | None
     """How long event ids stay on disk, in event time. A record beyond `horizon` and within this time is a duplicate if
     its id came within `horizon` of its event time, and else it counts. An older one is rejected. Default: twice the

@@ -106,6 +106,8 @@ def _have_same_others(before: Total | None, after: Total | None, measures: Colle
     if before is None or after is None:
         return True
     shared = before.values.keys() & after.values.keys() & {name for name in measures if name[0] not in ADDITIVE}
+    # A number that may be wrong is no reason to change a bill.
+    shared -= after.lower_bound | after.unsettled
     return all(after.agrees(before, name) for name in shared)
 
 

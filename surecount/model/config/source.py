@@ -98,8 +98,8 @@ class Source(Model):
     to `topics.clean`. Default: `inline`, unless the file names `topics.clean` or `topics.duplicates`, or has no
     `event_id`. Only `rebuild` changes it."""
     horizon: duration("1 s", "400 d") = specs.DAY_MS  # type: ignore[valid-type]
-    """How far apart the event times of two copies may be, and how long the distinct values of closed windows are kept.
-    Longer: more memory; for old copies, prefer `remember`."""
+    """How far apart the event times of two copies may be, and the least time for which a closed window's distinct
+    values are kept. Longer: more memory; for old copies, prefer `remember`."""
     remember: duration("1 s", "36500 d") | None = None  # type: ignore[valid-type]
     """How long event ids stay on disk, in event time. A record beyond `horizon` and within this time is a duplicate if
     its id came within `horizon` of its event time, and else it counts.

@@ -1,6 +1,7 @@
 """Recount where the new job cannot reach what the old generation had. These are ordinary entries of the journal.
 
 Deduplication forgets an id after the horizon. So the job may reject an event as too old, or count a copy again.
+The job also forgets the distinct values of closed windows, so records in any order may leave only a lower bound.
 """
 
 from __future__ import annotations
@@ -18,8 +19,13 @@ from surecount.history.journal import advice
 from surecount.history.journal.entries import Cut, Recount, Span
 from surecount.history.journal.log import Journal
 from surecount.history.journal.writing import OvertakenError
+from surecount.history.outputs.measures import LOWER_BOUND, UNSETTLED
+from surecount.history.periods.bounds import Period
+from surecount.history.periods.plain_rows import PlainBlock
+from surecount.history.periods.rows import ms_of
 from surecount.model.spec import MAX_EVENT_TIME_MS
 from surecount.operate.amend import recount
+from surecount.operate.amend.period_outputs import read_rows
 from surecount.operate.rebuild import cuts
 from surecount.operate.rebuild.causes import hull
 from surecount.operate.rebuild.jobs import Jobs
@@ -57,6 +63,22 @@ class Recounts:
                 f"{advice.named(span)} is still open, and lacks events that were too old; "
                 f"once it is closed, run `{advice.recount_command(span)}`"
             )
+
+    def make_distinct_counts_exact(self, journal: Journal) -> None:
+        """Recount the closed windows in which a distinct count is a lower bound, or unsettled."""
+        pipeline = self.jobs.pipeline
+        aggregates = tuple(aggregate for aggregate in pipeline.spec().aggregates if aggregate.with_sets)
+        if not aggregates:
+            return
+        cut = cuts.after_periods(self.jobs, journal, self.timeout_s)
+        closed = Period("", self._begin, cut.closed_until, "UTC", aggregates)
+        inexact: defaultdict[str, set[Span]] = defaultdict(set)
+        for row in read_rows(pipeline, closed, cut, self.jobs.observer.progress, self.timeout_s):
+            # A plain block has only results without marks.
+            if not isinstance(row, PlainBlock) and (LOWER_BOUND in row or UNSETTLED in row):
+                inexact[row["aggregate"]].add(Span(row["aggregate"], ms_of(row["start"]), ms_of(row["end"])))
+        spans = (self._closed_part(hull([*windows]), cut) for windows in inexact.values())
+        self._recount([span for span in spans if span.begin < span.end], "distinct values that came late for a rebuild")
 
     def may_have_copies(self, journal: Journal, cut: Cut, risen: Iterable[Span]) -> list[Span]:
         """For each aggregate, the closed windows in which this generation may count a copy that the old one did not.

@@ -185,6 +185,7 @@ class _Rebuild:
         self._take_out(planned, replayed)
         recounts = Recounts(self._jobs, planned.lacks_until, self._options.timeout_s, self._note)
         recounts.take_in_old_events(self._journal())
+        recounts.make_distinct_counts_exact(self._journal())
         while True:
             journal = self._journal()
             if journal.switch is not None or _of_others(journal) != _of_others(before):
