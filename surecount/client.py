@@ -9,7 +9,7 @@ from __future__ import annotations
 import logging
 import os
 import signal
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from decimal import Decimal
@@ -22,6 +22,7 @@ from surecount.errors import SurecountError
 if TYPE_CHECKING:
     from surecount.answers.view.answers import Answer
     from surecount.audit.books.report import Report
+    from surecount.feed.rejects.open_items import Item, Selection
     from surecount.feed.send.send import Summary
     from surecount.history.periods.statement import Checked
     from surecount.model import config
@@ -208,22 +209,58 @@ class Client:
 
         return [{"id": entry.id, **to_dict(entry)} for entry in read_journal(self._pipeline).entries]
 
-    def rejects(self, *, reason: str | Collection[str] = (), limit: int = 20) -> list[dict[str, Any]]:
-        """List the newest rejects, the newest last, each with its reason, origin, key and value."""
-        from surecount.feed.rejects import reading
+    def rejects(
+        self,
+        *,
+        reason: str | Collection[str] = (),
+        limit: int = 20,
+        with_settled: bool = False,
+        since: str | datetime | None = None,
+        until: str | datetime | None = None,
+    ) -> list[dict[str, Any]]:
+        """List the newest open rejects, the newest last, each with its reason, origin, key, value and state."""
+        from surecount.feed.rejects import listing
 
         if limit < 1:
             raise SurecountError(f"limit = {limit}: out of range", "choose 1 or more")
-        return [reject.to_dict() for reject in reading.newest(self._current(), limit, _names(reason))]
+        _, items = self._reject_items(reason, since, until)
+        shown = (item for item in items if with_settled or item.is_open)
+        return [listing.to_dict(item) for item in listing.newest(shown, limit)]
 
-    def count_rejects(self) -> dict[str, int]:
-        """Count the rejects that Kafka has, by reason."""
-        from surecount.feed.rejects import reading
+    def count_rejects(
+        self,
+        *,
+        by: str | None = None,
+        with_settled: bool = False,
+        since: str | datetime | None = None,
+        until: str | datetime | None = None,
+    ) -> dict[str | None, int]:
+        """Count the open rejects by reason, or by the field ``by``. Records without that field are under None."""
+        from surecount.feed.rejects import listing
 
-        by_reason: dict[str, int] = {}
-        for (reason, _, _), number in sorted(reading.count(self._current()).items()):
-            by_reason[reason] = by_reason.get(reason, 0) + number
-        return by_reason
+        pipeline, items = self._reject_items((), since, until)
+        counts = listing.count(pipeline, items, with_settled=with_settled, by=by)
+        numbers: dict[str | None, int] = {}
+        for (reason, value, *_), number in counts.shown.items():
+            key = reason if by is None else value
+            numbers[key] = numbers.get(key, 0) + number
+        return dict(sorted(numbers.items(), key=lambda pair: pair[0] or ""))
+
+    def dismiss_rejects(
+        self,
+        note: str,
+        *,
+        reason: str | Collection[str] = (),
+        since: str | datetime | None = None,
+        until: str | datetime | None = None,
+    ) -> dict[str, Any]:
+        """Write open rejects off, without a question. Returns what ``surecount rejects dismiss --json`` prints."""
+        from surecount.feed.rejects.dismiss import dismiss, outcome
+        from surecount.operate.lifecycle.clusters import with_counted_past
+
+        selection = self._reject_selection(reason, since, until)
+        pipeline, past = with_counted_past(self._pipeline, self._directory, self._flink)
+        return outcome(dismiss(pipeline, selection, note, past))
 
     def replay_rejects(
         self,
@@ -237,14 +274,11 @@ class Client:
         ``forgotten`` decides on rejects of which Kafka no longer knows whether they were replayed.
         """
         from surecount.feed.rejects.replay import replay
-        from surecount.operate.lifecycle.clusters import replay_history, with_past
+        from surecount.operate.lifecycle.clusters import with_counted_past
 
         if forgotten not in ("skip", "send", None):
             raise SurecountError(f"forgotten = {forgotten!r}: no such choice", 'choose "skip" or "send"')
-        pipeline = self._pipeline
-        if pipeline.is_inline:  # a retired topic may have the first record of an event
-            pipeline = with_past(pipeline, self._directory, self._flink, self._on_note)
-        past = replay_history(pipeline, self._directory, self._flink, self._on_note)
+        pipeline, past = with_counted_past(self._pipeline, self._directory, self._flink, self._on_note)
         summary = replay(pipeline, _names(reason), dry_run=dry_run, forgotten=forgotten, history=past)
         for warning in summary.warnings:
             self._on_note(warning)
@@ -549,6 +583,25 @@ class Client:
 
         check_mode(self._written, self._directory, self._flink)
         return self._written
+
+    def _reject_selection(
+        self, reason: str | Collection[str], since: str | datetime | None, until: str | datetime | None
+    ) -> Selection:
+        from surecount.feed.rejects.open_items import Selection
+        from surecount.history.periods.bounds import optional_range
+
+        between = optional_range(self._pipeline, _optional_text(since), _optional_text(until), None)
+        return Selection(*(between or ()), reasons=_names(reason))
+
+    def _reject_items(
+        self, reason: str | Collection[str], since: str | datetime | None, until: str | datetime | None
+    ) -> tuple[config.Pipeline, Iterator[Item]]:
+        from surecount.feed.rejects.listing import items_of
+        from surecount.operate.lifecycle.clusters import with_counted_past
+
+        selection = self._reject_selection(reason, since, until)
+        pipeline, past = with_counted_past(self._current(), self._directory, self._flink)
+        return pipeline, items_of(pipeline, selection, past, self._on_note)
 
     def _current(self) -> config.Pipeline:
         from surecount.operate.lifecycle.clusters import current_pipeline

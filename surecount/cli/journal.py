@@ -14,7 +14,7 @@ from surecount._util.wording import amount, plural
 from surecount.cli.backup import folder_at
 from surecount.cli.clocks import IN_UTC, Clocks
 from surecount.cli.console import AsJson, PipelineFile, err, out, print_json
-from surecount.history.journal.entries import Close, Entry, Rebuild, Recount, Void, to_dict
+from surecount.history.journal.entries import Close, Entry, OfRejects, Rebuild, Recount, Void, to_dict
 from surecount.history.journal.log import Journal
 from surecount.history.journal.reading import read_journal
 from surecount.history.periods.bounds import shown
@@ -31,7 +31,7 @@ def journal(
     ] = None,
     as_json: AsJson = False,
 ) -> None:
-    """List recounts, voids and closed periods: when, who, why and what.
+    """List recounts, voids, dismissals and closed periods: when, who, why and what.
 
     The oldest entry comes first. --json prints the entries in full, each with its id.
     """
@@ -75,6 +75,11 @@ def _described(entry: Entry, clocks: Clocks) -> Iterator[str]:
             yield f"{name}: {plural(totals.get('rows', 0), 'rows')}, count {totals.get('count', 0):,}{sums}"
         yield from [f"accepted: {', '.join(entry.accepted)}"] if entry.accepted else []
         yield f"digest: {entry.digest}"
+        return
+    if isinstance(entry, OfRejects):
+        yield f"note: {entry.note}"
+        done = "dismissed" if entry.kind == "dismiss" else "kept from replays"
+        yield from (f"{done}: {plural(count, 'rejects')}, {reason}" for reason, count in entry.counts.items())
         return
     yield f"reason: {entry.reason}"
     if isinstance(entry, Rebuild):

@@ -1,13 +1,13 @@
-"""The commands ``surecount rejects list``, ``count`` and ``replay``."""
+"""The commands ``surecount rejects list``, ``count``, ``replay`` and ``dismiss``."""
 
 from __future__ import annotations
 
 import json
 import sys
-from collections import Counter
+from collections.abc import Iterator
 from contextlib import suppress
 from enum import StrEnum
-from itertools import repeat
+from pathlib import Path
 from typing import Annotated
 
 import typer
@@ -15,8 +15,7 @@ from rich.console import Group, RenderableType
 from rich.text import Text
 
 from surecount._util.foreign_text import visible
-from surecount.audit.records.rules import Envelope
-from surecount.audit.records.schema_formats import shown_documents
+from surecount._util.wording import plural
 from surecount.cli.clocks import IN_UTC, Clocks
 from surecount.cli.console import (
     AsJson,
@@ -35,11 +34,16 @@ from surecount.cli.notes import print_warning
 from surecount.cluster.flink.code import check_decode
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY
 from surecount.errors import SurecountError
-from surecount.feed.rejects import reading
+from surecount.feed.rejects import dismiss as dismissing
+from surecount.feed.rejects import listing, reading
 from surecount.feed.rejects import replay as replaying
+from surecount.feed.rejects.field_texts import documents_of
+from surecount.feed.rejects.open_items import Item, Selection
+from surecount.history.journal.entries import Dismiss
+from surecount.history.periods.bounds import optional_range
 from surecount.model import config
 from surecount.operate.lifecycle import opening
-from surecount.operate.lifecycle.clusters import replay_history, with_past
+from surecount.operate.lifecycle.clusters import with_counted_past
 
 app = typer.Typer(no_args_is_help=True)
 
@@ -59,7 +63,13 @@ def _known_reasons() -> list[str]:
     return sorted(reading.REASONS)
 
 
+_All = Annotated[bool, typer.Option("--all", help="Include the settled rejects.")]
+_Since = Annotated[str | None, typer.Option("--from", metavar="TIME", help="Take the rejects from this time on.")]
+_Until = Annotated[str | None, typer.Option("--to", metavar="TIME", help="Take the rejects before this time.")]
+
+
 @app.command("list")
+@with_rest_tls
 def list_(
     pipeline: PipelineFile,
     reason: Annotated[
@@ -69,38 +79,65 @@ def list_(
         ),
     ] = None,
     limit: Annotated[int, typer.Option(min=1, help="Show this many rejects.")] = 20,
+    with_settled: _All = False,
+    since: _Since = None,
+    until: _Until = None,
     as_json: Annotated[bool, typer.Option("--json", help="Print a JSON object per line, for scripts.")] = False,
+    directory: Directory = DEFAULT_DIRECTORY,
+    flink: FlinkUrl = None,
 ) -> None:
-    """List the newest rejects, with reason, origin, key and value.
+    """List the newest open rejects, with reason, origin, key and value.
+
+    A reject is open until it is replayed, recounted or dismissed, or its event counts or is void. Its time is its event
+    time, or its Kafka timestamp if that cannot be read.
 
     Avro, Protobuf and JSON Schema values are shown as JSON if they can be decoded; with --json, in the field decoded.
     """
-    loaded = followed(opening.load(pipeline))
-    with progress("rejects", None) as bar:
-        found = reading.newest(loaded, limit, reason or (), bar)
-    documents = _documents(loaded, found)
+    loaded = followed(_load(pipeline, directory, flink))
+    items = _items(loaded, _selection(loaded, since, until, reason), directory, flink)
+    found = listing.newest((item for item in items if with_settled or item.is_open), limit)
+    documents = _documents(loaded, [item.reject for item in found])
     if as_json:
-        for reject, document in zip(found, documents, strict=True):
+        for item, document in zip(found, documents, strict=True):
             decoded = {} if loaded.source.schemas is None else {"decoded": document}
-            sys.stdout.write(json.dumps(reject.to_dict() | decoded) + "\n")
-    elif found:
-        out.print(Group(*map(view, found, documents, repeat(Clocks.of(loaded)))))
-    else:
-        out.print("no rejects")
+            sys.stdout.write(json.dumps(listing.to_dict(item) | decoded) + "\n")
+        return
+    if not found:
+        out.print("no rejects" if with_settled else "no open rejects")
+    clocks = Clocks.of(loaded)
+    for item, document in zip(found, documents, strict=True):
+        out.print(view(item.reject, document, clocks, "" if item.is_open else item.state))
+
+
+def _load(file: Path, directory: Path, flink: str | None) -> config.Pipeline:
+    """Read a pipeline file, and import its functions. Whatever needs one that is lacking says so."""
+    loaded = opening.load(file, directory, flink)
+    with suppress(SurecountError):
+        check_decode(file, loaded)
+    return loaded
+
+
+def _selection(pipeline: config.Pipeline, since: str | None, until: str | None, reasons: list[str] | None) -> Selection:
+    reading.check_reasons(reasons or ())
+    return Selection(*(optional_range(pipeline, since, until, None) or ()), reasons=reasons or ())
+
+
+def _items(pipeline: config.Pipeline, selection: Selection, directory: Path, flink: str | None) -> Iterator[Item]:
+    pipeline, past = with_counted_past(pipeline, directory, flink)
+    with progress("rejects", None) as bar:
+        yield from listing.items_of(pipeline, selection, past, print_warning, bar)
 
 
 def _documents(pipeline: config.Pipeline, rejects: list[reading.Reject]) -> list[object]:
     """Decode values that have a schema; None for the others. Without the registry, the rejects are still listed."""
-    if (format_ := pipeline.source.schemas) is not None:
-        try:
-            envelopes = [Envelope(headers=dict(one.headers), topic=one.header("topic")) for one in rejects]
-            return [*shown_documents(format_, [reject.value or b"" for reject in rejects], envelopes)]
-        except SurecountError as error:
-            print_warning(f"values are not decoded: {error}")
-    return [None] * len(rejects)
+    try:
+        return documents_of(pipeline, rejects)
+    except SurecountError as error:
+        print_warning(f"values are not decoded: {error}")
+        return [None] * len(rejects)
 
 
-def view(reject: reading.Reject, document: object = None, clocks: Clocks = IN_UTC) -> RenderableType:
+def view(reject: reading.Reject, document: object = None, clocks: Clocks = IN_UTC, state: str = "") -> RenderableType:
     """Show reason and detail, then origin, job and time, then the key, and as much of the value as fits on the line."""
     reason, *where = (
         printable(text.encode(), len(text))
@@ -110,7 +147,9 @@ def view(reject: reading.Reject, document: object = None, clocks: Clocks = IN_UT
     content = reject.value if document is None else json.dumps(document, ensure_ascii=False).encode(errors="replace")
     key, value = printable(reject.key, _SHOWN_KEY), printable(content, _SHOWN_VALUE)
     return Group(
-        Text.assemble((reason or "(no reason)", "bold"), f"  {detail}" if detail else ""),
+        Text.assemble(
+            (reason or "(no reason)", "bold"), f" ({state})" if state else "", f"  {detail}" if detail else ""
+        ),
         indented(Text("  ".join(where), style="dim"), 4),
         indented(Text(f"key {key}  value {value}", no_wrap=True, overflow="ellipsis"), 4),
     )
@@ -127,26 +166,95 @@ def printable(data: bytes | None, length: int) -> str:
 
 
 @app.command()
-def count(pipeline: PipelineFile, as_json: AsJson = False) -> None:
-    """Count rejects by reason, job and pathway."""
-    loaded = followed(opening.load(pipeline))
-    with progress("rejects", None) as bar:
-        counts = reading.count(loaded, bar)
-    by_reason: Counter[str] = Counter()
-    for (reason, _, _), number in counts.items():
-        by_reason[reason] += number
-    rows = sorted(counts.items())
+@with_rest_tls
+def count(
+    pipeline: PipelineFile,
+    by: Annotated[
+        str | None, typer.Option(metavar="FIELD", help="Count by a field of the records, such as the customer.")
+    ] = None,
+    with_settled: _All = False,
+    since: _Since = None,
+    until: _Until = None,
+    as_json: AsJson = False,
+    directory: Directory = DEFAULT_DIRECTORY,
+    flink: FlinkUrl = None,
+) -> None:
+    """Count the open rejects by reason, job and pathway."""
+    loaded = followed(_load(pipeline, directory, flink))
+    items = _items(loaded, _selection(loaded, since, until, None), directory, flink)
+    counts = listing.count(loaded, items, with_settled=with_settled, by=by)
+    columns = ["reason", "job", "pathway"] if by is None else ["reason", "value"]
+    columns += ["state"] if with_settled else []
+    rows = sorted(counts.shown.items(), key=lambda row: [text or "" for text in row[0]])
+    total = counts.shown.total()
     if as_json:
-        keys = ("reason", "job", "pathway", "count")
-        counted = [dict(zip(keys, (*row, number), strict=True)) for row, number in rows]
-        print_json({"total": counts.total(), "by_reason": dict(sorted(by_reason.items())), "rejects": counted})
+        print_json({
+            "total": total,
+            "open": counts.by_state.total() - counts.settled,
+            "settled": counts.settled,
+            "by_reason": dict(sorted(counts.by_reason.items())),
+            "rejects": [{**dict(zip(columns, row, strict=True)), "count": number} for row, number in rows],
+        })  # fmt: skip
         return
-    shown = table("reason", "job", "pathway", numbers=["count"])
+    shown = table(*(by if by and name == "value" else name for name in columns), numbers=["count"])
     for row, number in rows:
-        shown.add_row(*row, f"{number:,}")
+        shown.add_row(*(Text("(none)" if text is None else visible(text)) for text in row), f"{number:,}")
     shown.add_section()
-    shown.add_row("total", "", "", f"{counts.total():,}")
-    out.print(shown if rows else "no rejects")
+    shown.add_row("total", *[""] * (len(columns) - 1), f"{total:,}")
+    if rows:
+        out.print(shown)
+    else:
+        out.print("no open rejects" if counts.settled else "no rejects")
+    if counts.settled and not with_settled:
+        out.print(f"{plural(counts.settled, 'rejects are')} settled; --all shows how")
+
+
+@app.command()
+@with_rest_tls
+def dismiss(
+    pipeline: PipelineFile,
+    note: Annotated[str, typer.Option(metavar="TEXT", help="Say why; the journal and the statement have this text.")],
+    reason: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--reason", metavar="REASON", help="Dismiss only this reason; repeatable.", autocompletion=_known_reasons
+        ),
+    ] = None,
+    since: _Since = None,
+    until: _Until = None,
+    yes: Annotated[bool, typer.Option("--yes", "-y", help="Do not ask for confirmation.")] = False,
+    as_json: AsJson = False,
+    directory: Directory = DEFAULT_DIRECTORY,
+    flink: FlinkUrl = None,
+) -> None:
+    """Write open rejects off, so that their period can be closed.
+
+    An entry of the journal covers the rejects that are open now, and no later ones. No replay sends them any more. A
+    recount still takes in those that its rules accept.
+    """
+    loaded = _load(pipeline, directory, flink)
+    selection = _selection(loaded, since, until, reason)
+    if not yes and (as_json or not sys.stdin.isatty()):
+        raise SurecountError(
+            "--json cannot ask for confirmation" if as_json else "there is no terminal to ask",
+            "add --yes; `surecount rejects count PIPELINE` shows what is open",
+        )
+
+    def confirm(entry: Dismiss) -> None:
+        if not as_json:
+            for its_reason, number in entry.counts.items():
+                out.print(f"dismiss {plural(number, 'rejects')}: {visible(its_reason)}")
+        if not yes:
+            typer.confirm("they will be in no number; continue?", abort=True)
+
+    loaded, past = with_counted_past(loaded, directory, flink)
+    entry = dismissing.dismiss(loaded, selection, note, past, confirm)
+    if as_json:
+        print_json(dismissing.outcome(entry))
+    elif entry is None:
+        out.print("no open rejects")
+    else:
+        out.print(f"{entry.id}: dismissed {plural(sum(entry.counts.values()), 'rejects')}")
 
 
 @app.command()
@@ -186,14 +294,9 @@ def replay(
     Kafka keeps the replayed offsets for offsets.retention.minutes of the brokers, 7 days by default. After that, the
     replay topic shows which rejects were replayed. Without that topic, --forgotten has to decide on older rejects.
     """
-    loaded = opening.load(pipeline, directory, flink)
-    with suppress(SurecountError):  # the replay says so if it needs a function that it lacks
-        check_decode(pipeline, loaded)
+    loaded, past = with_counted_past(_load(pipeline, directory, flink), directory, flink, print_warning)
     with progress("rejects", None) as bar:
         what = forgotten.value if forgotten else None
-        if loaded.is_inline:  # a retired topic may have the first record of an event
-            loaded = with_past(loaded, directory, flink, print_warning)
-        past = replay_history(loaded, directory, flink, print_warning)
         summary = replaying.replay(loaded, reason or (), dry_run=dry_run, forgotten=what, on_progress=bar, history=past)
     if as_json:
         print_json(summary.to_dict())

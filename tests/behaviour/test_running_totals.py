@@ -257,4 +257,7 @@ def test_the_client_gives_what_the_commands_print(simulate, monkeypatch):
     assert client.replay_rejects(dry_run=True) == meter.ask("rejects replay", "--dry-run")
     client.replay_rejects()
     assert meter.run.cluster.settle()
-    assert client.count_rejects() == {reject["reason"]: 2}
+    assert client.count_rejects() == {reject["reason"]: 1}
+    assert client.count_rejects(by="customer", with_settled=True) == {"ada": 2}
+    assert client.dismiss_rejects("a test", since="2025-01-01")["by_reason"] == {reject["reason"]: 1}
+    assert client.rejects() == []

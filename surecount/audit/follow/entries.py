@@ -15,7 +15,7 @@ from surecount.audit.follow.proven import Proven
 from surecount.audit.proofs.adjustments.log import Log
 from surecount.audit.proofs.adjustments.proof import HIDDEN, Proof, prove
 from surecount.audit.subtotals.store import Subtotals
-from surecount.history.journal.entries import Close, Entry, Rebuild, Recount, Void
+from surecount.history.journal.entries import Close, Entry, OfRejects, Recount, Void
 from surecount.history.journal.log import Journal
 from surecount.history.journal.reading import DamagedError
 from surecount.history.scope import Scope
@@ -83,6 +83,9 @@ class Entries:
         }
         if not (new or again):
             return []
+        if not again and all(isinstance(entry, OfRejects) for entry in new):  # they change no number
+            state.proven = len(journal.entries)
+            return []
         known = versions()
         due = [entry for entry in journal.own if entry.id in again or entry.number > state.proven]
         return self._prove(known, again, now_ms, len(journal.entries), self._scope(due, known))
@@ -96,7 +99,7 @@ class Entries:
             if isinstance(entry, Close):
                 times += [entry.begin, entry.end]
                 continue
-            if isinstance(entry, Rebuild):
+            if not isinstance(entry, Recount | Void):
                 return None
             times += [
                 time for span in (entry.spans if isinstance(entry, Recount) else entry.settled) for time in span[1:]

@@ -35,6 +35,7 @@ from surecount.model.config import Pipeline
 from surecount.model.spec import FOREVER
 
 _COUNTED = " has counted its event"
+_VOID = " has taken out its event"
 _MAY = "its event may have been recounted, but "
 _TABLES = """
 PRAGMA journal_mode = OFF;
@@ -53,6 +54,16 @@ ORDER BY is_not_clean, kafka_ms, pathway, topic, part, position LIMIT 1
 def is_recounted(why: str) -> bool:
     """Whether an explanation says that a recount has counted a reject's event."""
     return why.startswith("recount-") and _COUNTED in why
+
+
+def is_void(why: str) -> bool:
+    """Whether an explanation says that a reject's event is void."""
+    return why.endswith(_VOID)
+
+
+def is_wholly_recounted(why: str) -> bool:
+    """Whether an explanation says that recounts have counted a reject's event in all its windows."""
+    return why.endswith(_COUNTED)
 
 
 class Amended:
@@ -102,7 +113,7 @@ class Amended:
             return None
         event, void, wanted, doubt, risk = row
         if void or is_counted:
-            return f"{void} has taken out its event" if void else None
+            return f"{void}{_VOID}" if void else None
         counted = {
             (window.aggregate, window.time_ms): recount.entry.id
             for recount in self._recounts

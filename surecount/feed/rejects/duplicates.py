@@ -71,9 +71,11 @@ CREATE TABLE rejected_again (reject PRIMARY KEY) WITHOUT ROWID;
 class Duplicates:
     """The duplicates among the rejects that a replay sends to ingest. ``gaps`` says what could not be checked."""
 
-    def __init__(self, pipeline: Pipeline, database: sqlite3.Connection, history: History | None = None) -> None:
+    def __init__(
+        self, pipeline: Pipeline, database: sqlite3.Connection, history: History | None = None, *, waits: bool = True
+    ) -> None:
         self._pipeline, self._history = pipeline, history or {}
-        self._wait_s = min(2 * pipeline.checkpoint.interval / 1000 + _COMMIT_S, _LONGEST_WAIT_S)
+        self._wait_s = min(2 * pipeline.checkpoint.interval / 1000 + _COMMIT_S, _LONGEST_WAIT_S) if waits else 0
         self._database = database
         # Set for a hash of each chosen id, so that most other ids need no query.
         self._marks = np.zeros(_MARKS, bool)
@@ -230,10 +232,10 @@ class Duplicates:
 
 
 @contextmanager
-def open_duplicates(pipeline: Pipeline, history: History | None = None) -> Iterator[Duplicates]:
+def open_duplicates(pipeline: Pipeline, history: History | None = None, *, waits: bool = True) -> Iterator[Duplicates]:
     """Give a search with a temporary database; raise SurecountError if that fails, as on a full disk."""
     with temporary_database() as database:
-        yield Duplicates(pipeline, database, history)
+        yield Duplicates(pipeline, database, history, waits=waits)
 
 
 @contextmanager

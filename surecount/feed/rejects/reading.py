@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import base64
-import heapq
-from collections import Counter
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -136,29 +134,11 @@ def as_json(data: bytes | None) -> str | dict[str, str] | None:
         return {"base64": base64.b64encode(data).decode("ascii")}
 
 
-def newest(
-    pipeline: Pipeline, limit: int, only: Collection[str] = (), on_progress: OnProgress = no_progress
-) -> list[Reject]:
-    """Return the newest rejects, the newest last; ``only`` those with one of these reasons, if there are any."""
-    check_reasons(only)
-    found = (reject for reject in _all(pipeline, on_progress) if not only or reject.reason in only)
-    return heapq.nlargest(limit, found, key=lambda r: (r.written_ms, r.partition, r.offset))[::-1]
-
-
-def count(pipeline: Pipeline, on_progress: OnProgress = no_progress) -> Counter[tuple[str, str, str]]:
-    """Count rejects by reason, job and pathway."""
-    return Counter((r.reason, r.header("job"), r.header("pathway")) for r in _all(pipeline, on_progress))
-
-
 def check_reasons(named: Iterable[str]) -> None:
     """Raise SurecountError for an unknown reason."""
     if unknown := [reason for reason in named if reason not in REASONS]:
         known = ", ".join(sorted(REASONS))
         raise SurecountError(f"--reason {unknown[0]}: no such reason", f"the reasons are {known}")
-
-
-def _all(pipeline: Pipeline, on_progress: OnProgress) -> Iterator[Reject]:
-    return read(pipeline.kafka, committed_ranges(pipeline), on_progress)
 
 
 def committed_ranges(pipeline: Pipeline, topic: str | None = None) -> Ranges:

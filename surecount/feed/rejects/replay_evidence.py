@@ -7,6 +7,7 @@ replayed to ingest, until retention deletes it. Other topics are not searched.
 from __future__ import annotations
 
 import sqlite3
+from contextlib import closing
 from functools import cached_property
 
 from surecount._util.wording import plural
@@ -15,8 +16,12 @@ from surecount.cluster.kafka.ranges import Ranges
 from surecount.engine.fields.times import to_rfc3339
 from surecount.errors import SurecountError
 from surecount.feed.rejects.reading import Reject, committed_ranges, no_progress, read
+from surecount.history.deletions.outputs import deleted_from
+from surecount.history.journal.log import Journal
+from surecount.history.log import KafkaLog
 from surecount.model.config import Pipeline
 from surecount.model.headers import REPLAYED_HEADER, RETURNED_HEADER, of_generation
+from surecount.model.spec import NEVER
 
 _MINUTE_MS = 60_000
 _USUAL_MINUTES = "10080"
@@ -37,10 +42,13 @@ class Evidence:
 
     def was_replayed(self, reject: Reject, topic: str) -> bool:
         """Return whether a reject was sent to ``topic`` before; raise SurecountError if that cannot be found out."""
-        if topic == self._pipeline.topics.replay and self._keeps_all:
+        if topic == self._pipeline.topics.replay:
             query = "SELECT 1 FROM replayed WHERE position = ? AND origin = ?"
             position = reject.position + of_generation(self._pipeline.generation)
-            return self._replayed.execute(query, (position, reject.origin)).fetchone() is not None
+            if self._replayed.execute(query, (position, reject.origin)).fetchone():
+                return True
+            if self._deleted_until_ms < reject.written_ms:
+                return False
         # An offset committed after this reject was written would not have expired yet.
         if reject.written_ms > self._now_ms - self._kept_ms:
             return False
@@ -58,9 +66,13 @@ class Evidence:
     def _ranges(self) -> Ranges:
         return committed_ranges(self._pipeline, self._pipeline.topics.replay)
 
-    @property
-    def _keeps_all(self) -> bool:
-        return all(begin == 0 for begin, _ in self._ranges.values())
+    @cached_property
+    def _deleted_until_ms(self) -> int:
+        """The replay topic has all records that were sent after this time."""
+        if not any(begin for begin, _ in self._ranges.values()):
+            return NEVER
+        with closing(KafkaLog(self._pipeline.kafka)) as log:
+            return deleted_from(self._pipeline, log, self._ranges, Journal(), {}).until
 
     @cached_property
     def _replayed(self) -> sqlite3.Connection:

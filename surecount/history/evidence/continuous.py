@@ -10,7 +10,7 @@ from bisect import bisect_left
 from collections.abc import Collection, Iterable, Iterator
 from hashlib import sha256
 
-from surecount.history.journal.entries import Close, Entry, Rebuild, Recount, Restated, Span
+from surecount.history.journal.entries import Close, Entry, Rebuild, Recount, Restated, Span, Void
 from surecount.history.journal.log import Journal
 
 LATE = "late"
@@ -83,7 +83,7 @@ def remarks(journal: Journal, close: Close, aggregate: str) -> Iterator[str]:
 def told_entries(journal: Journal, after: int) -> Iterator[Entry]:
     """The entries above a number that a current generation has written. What a rebuild repeats is in no list."""
     current = 1
-    for entry in journal.entries:
+    for entry in journal.with_cuts:
         if isinstance(entry, Rebuild):
             current = entry.generation
         elif entry.number > after and entry.generation == current:
@@ -100,7 +100,7 @@ class Unseen:
         self._voided_times: list[int] = []
         self._recounted: list[Span] = []
         for entry in entries:
-            if isinstance(entry, Close | Rebuild) or entry.id in seen or not entry.adjustments.records:
+            if not isinstance(entry, Recount | Void) or entry.id in seen or not entry.adjustments.records:
                 continue
             if isinstance(entry, Recount):
                 self._recounted += entry.spans

@@ -20,6 +20,8 @@ _GENERATIONS_VERSION = 2
 _EVIDENCE_VERSION = 3
 """The version of an entry with any of ``_EVIDENCE_MEMBERS``. It leaves out those that are empty."""
 _EVIDENCE_MEMBERS = ("code", "rules", "ids_config", "ends_ids_of", "kept", "shortfalls")
+_VERDICT_VERSION = 4
+"""The version of an entry that is about rejects."""
 _DIGEST_BITS = 256
 OF_BYTES = "b:"
 """Begins the digest of a fingerprint, unless 0.4.0 has written it. An entry with such a digest has version 3."""
@@ -292,7 +294,38 @@ class Rebuild(_Entry):
     code: str = ""
 
 
-Entry = Recount | Void | Close | Rebuild
+@dataclass(frozen=True, kw_only=True)
+class OfRejects(_Entry):
+    """An entry about some rejects. It changes no number, and its ``cut`` has no inputs.
+
+    - ``counts``: their number, by reason.
+    - ``begin``, ``end``: their times are from ``begin`` to before ``end``.
+    - ``digests``: those of their records, which any generation finds again. Empty if there are too many. The entry
+      then covers the rejects with these reasons and times that are before ``cut.outputs`` in the rejects topic.
+    """
+
+    note: str
+    counts: dict[str, int]
+    begin: int
+    end: int
+    digests: tuple[str, ...] = field(default=(), repr=False)
+
+
+@dataclass(frozen=True, kw_only=True)
+class Dismiss(OfRejects):
+    """Open rejects were written off. ``note`` is the operator's text."""
+
+    kind: Literal["dismiss"] = "dismiss"
+
+
+@dataclass(frozen=True, kw_only=True)
+class Withhold(OfRejects):
+    """A replay could not check these rejects, so no replay sends them. They stay open. ``note`` says why."""
+
+    kind: Literal["withhold"] = "withhold"
+
+
+Entry = Recount | Void | Close | Rebuild | Dismiss | Withhold
 Stored = Close | Restated
 """What has rows in the topic of periods."""
 
@@ -318,6 +351,8 @@ def encode(entry: Entry) -> bytes:
 def _format_of(entry: Entry) -> tuple[int, set[str]]:
     """The lowest version that can hold an entry, and the members that this version lacks."""
     empty = {name for name in _EVIDENCE_MEMBERS if not getattr(entry, name, None)}
+    if isinstance(entry, OfRejects):
+        return _VERDICT_VERSION, empty
     has_new_digests = isinstance(entry, Void) and any(one.digest.startswith(OF_BYTES) for one in entry.fingerprints)
     if len(empty) < len(_EVIDENCE_MEMBERS) or has_new_digests:
         return _EVIDENCE_VERSION, empty
@@ -329,5 +364,5 @@ def _format_of(entry: Entry) -> tuple[int, set[str]]:
 
 def decode(value: bytes, what: str) -> Entry:
     """Read an entry. Raises ValueError, and NewerFormatError that names it as ``what``."""
-    version_of(orjson.loads(value), _EVIDENCE_VERSION, what)
+    version_of(orjson.loads(value), _VERDICT_VERSION, what)
     return _adapter().validate_json(value)

@@ -9,7 +9,18 @@ from itertools import pairwise
 from typing import TypedDict
 
 from surecount._util import clock
-from surecount.history.journal.entries import Close, Entry, EventId, Origin, Rebuild, Recount, Span, Stored, Void
+from surecount.history.journal.entries import (
+    Close,
+    Entry,
+    EventId,
+    OfRejects,
+    Origin,
+    Rebuild,
+    Recount,
+    Span,
+    Stored,
+    Void,
+)
 
 
 class Head(TypedDict):
@@ -50,8 +61,18 @@ class Journal:
 
     @cached_property
     def own(self) -> tuple[Entry, ...]:
-        """The entries of this generation."""
-        return tuple(entry for entry in self.entries if entry.generation == self.generation)
+        """The entries of this generation that have a cut of its jobs."""
+        return tuple(entry for entry in self.with_cuts if entry.generation == self.generation)
+
+    @cached_property
+    def with_cuts(self) -> tuple[Recount | Void | Close | Rebuild, ...]:
+        """The entries of all generations that say what the jobs had read and written."""
+        return tuple(entry for entry in self.entries if isinstance(entry, Recount | Void | Close | Rebuild))
+
+    @cached_property
+    def of_rejects(self) -> tuple[OfRejects, ...]:
+        """The entries that have dismissed or withheld rejects, in any generation."""
+        return tuple(entry for entry in self.entries if isinstance(entry, OfRejects))
 
     @cached_property
     def switch(self) -> Rebuild | None:

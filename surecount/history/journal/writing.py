@@ -20,7 +20,7 @@ from surecount.cluster.kafka import clients
 from surecount.cluster.kafka.transactional_producer import FENCED, Offsets, Record, TransactionalProducer
 from surecount.errors import SurecountError
 from surecount.history.journal import receipts, topics
-from surecount.history.journal.entries import Close, Entry, Rebuild, encode
+from surecount.history.journal.entries import Close, Entry, Rebuild, Recount, Void, encode
 from surecount.history.journal.log import Journal
 from surecount.history.journal.reading import end_of_journal, read_journal
 from surecount.model.config import Pipeline
@@ -67,7 +67,7 @@ def append(
     """
     longest_ms: int = pipeline.sink.transaction_timeout
     timeout_ms = (
-        _TIMEOUT_MS + (0 if isinstance(entry, Close | Rebuild) else entry.adjustments.records) // _RECORDS_PER_MS
+        _TIMEOUT_MS + (entry.adjustments.records if isinstance(entry, Recount | Void) else 0) // _RECORDS_PER_MS
     )
     while True:
         try:

@@ -77,4 +77,4 @@ def _may_have_had_no_ledger(pipeline: Pipeline, flink: Flink | None, history: Hi
         return False
     if any(flink.running(job.name) for job in pipeline.jobs):
         return False
-    return all(isinstance(entry, Close) and not is_proven(entry) for entry in journal.entries)
+    return all(isinstance(entry, Close) and not is_proven(entry) for entry in journal.with_cuts)

@@ -116,7 +116,7 @@ def _gaps(period: Period, cut: Cut, journal: Journal, source: Source) -> list[Mi
     A day allows for any clock.
     """
     older: dict[tuple[str, int], int] = {}
-    for entry in journal.entries:
+    for entry in journal.with_cuts:
         if entry.at < period.begin - DAY_MS:
             older |= entry.cut.still_valid(entry.cut.outputs, cut.topic_ids)
     return [

@@ -368,7 +368,7 @@ def moved(journal: Journal, cut: Cut) -> set[str]:
     def has_moved(was: Cut) -> bool:
         return any(was.topic_ids.get(topic, now) != now for topic, now in cut.topic_ids.items() if topic in cut.outputs)
 
-    return {entry.id for entry in journal.entries if has_moved(entry.cut)}
+    return {entry.id for entry in journal.with_cuts if has_moved(entry.cut)}
 
 
 def tells_more(journal: Journal, entry: Recount, has_rejects: Callable[[], bool]) -> bool:

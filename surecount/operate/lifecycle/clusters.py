@@ -87,13 +87,21 @@ def briefly(ask: Callable[[], None]) -> None:
     thread.join(_FLINK_S)
 
 
-def replay_history(pipeline: Pipeline, directory: Path, flink: str | None, on_note: Callable[[str], object]) -> History:
-    """Read the run ledger if a replay needs it: with inline deduplication. If that fails, say so."""
+def with_counted_past(
+    pipeline: Pipeline, directory: Path, flink: str | None, on_note: Callable[[str], object] = lambda _: None
+) -> tuple[Pipeline, History]:
+    """Read the run ledger if the search for the events of rejects needs it: with inline deduplication.
+
+    The pipeline then has its retired topics, which may have the first record of an event. If that fails, say so.
+    """
+    if not pipeline.is_inline:
+        return pipeline, {}
+    pipeline = with_past(pipeline, directory, flink, on_note)
     try:
-        return history(pipeline, Flink(flink_url(directory, flink))) if pipeline.is_inline else {}
+        return pipeline, history(pipeline, Flink(flink_url(directory, flink)))
     except SurecountError as error:
         on_note(f"the run ledger cannot be read, so copies are validated by the present rules: {error.message}")
-        return {}
+        return pipeline, {}
 
 
 def cluster_and_history(

@@ -9,7 +9,7 @@ from surecount.cluster.flink.storage import Folder
 from surecount.cluster.kafka import topics
 from surecount.errors import SurecountError
 from surecount.history.journal import advice, marks
-from surecount.history.journal.entries import Close
+from surecount.history.journal.entries import Close, OfRejects
 from surecount.history.journal.log import Journal
 from surecount.history.journal.reading import DamagedError, read_decided, read_journal
 from surecount.model.config import Pipeline
@@ -38,7 +38,7 @@ def present(pipeline: Pipeline, kept: Journal) -> Journal | Refusal:
 
 def ahead(pipeline: Pipeline, kept: Journal, there: Journal, adjusted_by: Collection[str]) -> Iterator[Refusal]:
     """Refuse recounts and voids from after the backup. ``adjusted_by`` are the entries of later adjustments."""
-    later = {entry.id for entry in there.entries[len(kept.entries) :] if not isinstance(entry, Close)}
+    later = {entry.id for entry in there.entries[len(kept.entries) :] if not isinstance(entry, Close | OfRejects)}
     if names := sorted(later | {*adjusted_by}, key=marks.number_of):
         yield Refusal(
             JOURNAL_AHEAD,
@@ -55,7 +55,7 @@ def moved(pipeline: Pipeline, kept: Journal, places: Mapping[Fingerprint, Transl
     # No number depends on offsets of these topics.
     names -= {pipeline.topics.rejects, pipeline.topics.duplicates}
     names -= {pipeline.dropped_topic if pipeline.is_inline else pipeline.topics.replay}
-    if not kept.entries or not names:
+    if not kept.with_cuts or not names:
         return
     effects = ["the audit cannot prove these entries"]
     needed = recounts(pipeline, kept)

@@ -19,7 +19,7 @@ def samples(facts: Facts) -> Iterator[tuple[Metric, tuple[str, ...], float]]:
     except UnknownFactError:
         return
     kinds = Counter(entry.kind for entry in journal.entries)
-    for kind in ("recount", "void", "close", "rebuild"):
+    for kind in ("recount", "void", "close", "rebuild", "dismiss", "withhold"):
         yield catalog.JOURNAL_ENTRIES, (kind,), kinds[kind]
     yield catalog.JOURNAL_TIME, (), journal.entries[-1].at / 1000 if journal.entries else 0
     yield catalog.ADJUSTMENTS, ("recount",), sum(entry.adjustments.records for entry in journal.recounts)

@@ -20,7 +20,7 @@ from surecount.errors import SurecountError
 from surecount.feed.rejects.event_ids import EventIds, of_texts
 from surecount.feed.rejects.origins import as_rejected
 from surecount.history.generations import runs_of
-from surecount.history.journal.entries import Close, Entry, EventId, Origin, Void
+from surecount.history.journal.entries import Entry, EventId, Origin, Rebuild, Recount, Void
 from surecount.history.journal.log import Journal
 from surecount.model.config import Pipeline
 from surecount.model.config.stored import pipeline_of
@@ -127,9 +127,9 @@ class Past:
 
 
 def _config_of(entry: Entry) -> dict[str, Any]:
-    if isinstance(entry, Close):
-        return {}
-    return entry.ids_config if isinstance(entry, Void) else entry.config
+    if isinstance(entry, Recount | Rebuild):
+        return entry.config
+    return entry.ids_config if isinstance(entry, Void) else {}
 
 
 def _envelope(record: RawRecord) -> Envelope:

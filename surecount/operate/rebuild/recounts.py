@@ -49,7 +49,9 @@ class Recounts:
         if not pipeline.deduplicates:
             return Outstanding()
         aggregates = pipeline.spec().aggregates
-        return outstanding(pipeline, journal, aggregates, self._begin, MAX_EVENT_TIME_MS, only_too_old=True)
+        return outstanding(
+            pipeline, journal, aggregates, self._begin, MAX_EVENT_TIME_MS, only_too_old=True, searches=False
+        )
 
     def take_in_old_events(self, journal: Journal) -> None:
         """Recount the windows with events that were too old. An earlier recount may have had them."""

@@ -200,4 +200,4 @@ def _within(counts: Counter[Span], windows: Span) -> int:
 
 def _rejected(pipeline: Pipeline, journal: Journal, windows: Span) -> int:
     aggregate = pipeline.spec().by_name[windows.aggregate]
-    return outstanding(pipeline, journal, [aggregate], windows.begin, windows.end).reasons.total()
+    return outstanding(pipeline, journal, [aggregate], windows.begin, windows.end, searches=False).uncounted

@@ -13,6 +13,7 @@ from surecount import testing
 from surecount.errors import SurecountError
 from surecount.feed.rejects import reading
 from surecount.feed.rejects.event_ids import EventIds
+from surecount.feed.rejects.open_items import Item, State
 from surecount.feed.spool.run import Options, Spool
 from surecount.model.config.stored import config_of
 from surecount.model.registry.client import Client
@@ -67,7 +68,8 @@ def test_rejects_are_decoded_and_still_listed_without_the_registry(
 ) -> None:
     know(monkeypatch, order_schema("avro"))
     values = [b"\0\0\0\0\x07" + avro_of(ORDER | {"ratio": float("nan")}), b"\0\0\0\0\x07\xff", None]
-    monkeypatch.setattr(reading, "newest", lambda *_: [reading.Reject(0, 0, 0, None, value, ()) for value in values])
+    items = [Item(reading.Reject(0, at, 0, None, value, ()), State.OPEN, [], []) for at, value in enumerate(values)]
+    monkeypatch.setattr("surecount.cli.rejects._items", lambda *_: items)
     monkeypatch.setattr("surecount.cli.rejects.followed", lambda pipeline: pipeline)
     file = written(tmp_path, "avro")
     assert 'value {"at": "2023-11-14T22:13:20Z", "customer": "ada"' in invoke("rejects", "list", file)

@@ -40,7 +40,7 @@ from surecount.cluster.kafka.ranges import Ranges
 from surecount.history.deletions.outputs import voided_times
 from surecount.history.deletions.retention import Reach, trimmed
 from surecount.history.earlier_ids import pipeline_of_recount
-from surecount.history.journal.entries import Close, Entry, Positions, Rebuild, Recount, Span, Void, offsets
+from surecount.history.journal.entries import Close, Entry, OfRejects, Positions, Rebuild, Recount, Span, Void, offsets
 from surecount.history.journal.log import Journal, without
 from surecount.history.scope import Scope
 from surecount.history.versions import ConfigVersion
@@ -132,6 +132,8 @@ class Context:
 
     def concerns(self, entry: Entry) -> bool:
         """Whether an entry may have such a window. The adjustments of these entries are read."""
+        if isinstance(entry, OfRejects):
+            return False
         if (scope := self.scope) is None or isinstance(entry, Rebuild):
             return True
         if isinstance(entry, Close):
@@ -198,7 +200,7 @@ class Context:
         """Times between which the windows of an entry start. There are none if that is not known."""
         if isinstance(entry, Close):
             return [entry.begin, entry.end - 1]
-        if isinstance(entry, Rebuild):
+        if isinstance(entry, Rebuild | OfRejects):
             return []
         if isinstance(entry, Recount):
             return [time for span in self.spans[entry.id] for time in (span.begin, span.end - 1)]

@@ -85,7 +85,7 @@ def prove(
     """
     proof, topics = Proof(), pipeline.topics
     try:
-        if not (journal := log.journal()).entries and not has_adjustments:
+        if not (journal := log.journal()).with_cuts and not has_adjustments:
             return proof
         if journal.is_hidden:
             proof.found.differs("journal_damaged", pipeline.journal_topics.journal, HIDDEN)

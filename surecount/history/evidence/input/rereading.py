@@ -90,7 +90,7 @@ def _past(old: Witnesses, new: Pipeline, earlier: Sequence[Run]) -> list[Memory]
     with_runs = {run.pipeline().generation for run in earlier}
     of_entries = [
         of_entry(entry, new, knows_sources=entry.generation not in with_runs)
-        for entry in old.journal.entries
+        for entry in old.journal.with_cuts
         if entry.generation < new.generation
     ]
     return in_order([*map(of_run, earlier), *of_entries])

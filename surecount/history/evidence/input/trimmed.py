@@ -101,7 +101,7 @@ def deleted_until(
 
 
 def _journal_moments(pipeline: Pipeline, journal: Journal, topic_ids: Mapping[str, str]) -> Iterator[Moment]:
-    for entry in journal.entries:
+    for entry in journal.with_cuts:
         if entry.cut.topic_ids == topic_ids:
             yield Moment(entry.at, raw_ends(pipeline, entry.cut))
 

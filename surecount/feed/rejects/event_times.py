@@ -1,0 +1,60 @@
+"""Find the time that a reject belongs to: its event time, or else its Kafka timestamp."""
+
+from __future__ import annotations
+
+import re
+import sys
+from collections.abc import Sequence
+from dataclasses import replace
+from functools import cached_property
+
+from surecount.engine.decoding.decode import Decoder
+from surecount.engine.fields import failures, reasons
+from surecount.errors import SurecountError
+from surecount.feed.rejects.event_ids import decoded, stated_ms
+from surecount.feed.rejects.reading import Reject
+from surecount.model.config import Pipeline
+from surecount.model.spec import MAX_EVENT_TIME_MS, Aggregate
+
+_TIME = re.compile(r"event time ([0-9]{1,18}),")
+_NOT_DECODED = (reasons.BEYOND_HORIZON, reasons.OUT_OF_MEMORY)
+"""The first states its time. A record that has exhausted a worker would exhaust this process, too."""
+
+
+class EventTimes:
+    """Reads the event times of rejects, whatever other rule they break. Raises SurecountError."""
+
+    def __init__(self, pipeline: Pipeline) -> None:
+        self._pipeline = pipeline
+
+    def of(self, rejects: Sequence[Reject]) -> list[list[int]]:
+        """Return the times of each reject, in ms. A record with several events has several."""
+        times: list[list[int]] = [[] for _ in rejects]
+        rows = [row for row, reject in enumerate(rejects) if reject.reason not in _NOT_DECODED]
+        records = [rejects[row] for row in rows]
+        if records:
+            for first, columns in decoded(self._decoder, records, [*map(stated_ms, records)]):
+                for row, time in zip(columns.rows.tolist(), columns.time_ms.tolist(), strict=True):
+                    times[rows[first + row]].append(time)
+        return [own or [stated_time(reject)] for reject, own in zip(rejects, times, strict=True)]
+
+    @cached_property
+    def _decoder(self) -> Decoder:
+        bare = replace(
+            self._pipeline.spec(), aggregates=(Aggregate("all", (), (), 1),), checks=(), where=(), event_id=(),
+            max_value_bytes=sys.maxsize, max_ahead_ms=MAX_EVENT_TIME_MS,
+        )  # fmt: skip
+        try:
+            return Decoder(bare)
+        except Exception as error:  # importing a user's module may raise anything
+            raise SurecountError(
+                "the event times of the rejects are not known, since a function of the pipeline cannot be imported "
+                f"here ({failures.printable(failures.text_of(error))})",
+                "run the command where the pipeline's functions can be imported",
+            ) from error
+
+
+def stated_time(reject: Reject) -> int:
+    """Return the event time that a reject for age states, or the Kafka timestamp of any other."""
+    stated = _TIME.match(reject.header("detail")) if reject.reason == reasons.BEYOND_HORIZON else None
+    return min(max(0, int(stated[1]) if stated else stated_ms(reject)), MAX_EVENT_TIME_MS)

@@ -1,0 +1,118 @@
+"""A reject is open until it is replayed, recounted or dismissed, or its event counts or is void."""
+
+import json
+
+import pytest
+
+from surecount.feed.rejects import covered
+from surecount.feed.rejects.of_period import outstanding
+from surecount.history.journal.reading import read_journal
+from surecount.model import config
+from tests.simulation.histories.rules import ms_of
+from tests.simulation.meter import JANUARY, Meter
+from tests.simulation.owner import INGEST, INLINE, MODES, Owner
+
+CHECK = 'check = [{ field = "amount", max = 100 }]'
+DISMISS = ("rejects dismiss", "--note", "a test device", "--yes")
+
+
+def owner_of(simulate, ids):
+    return Owner(simulate, f"{ids}\n{CHECK}", has_past=False)
+
+
+def states(meter, *more):
+    """The amount and the state of each reject, the oldest first."""
+    assert meter.run.cluster.settle()
+    lines = meter.run.attempt("rejects list", "--all", "--json", *more).out.splitlines()
+    return [(json.loads(one["value"])["amount"], one["state"]) for one in map(json.loads, lines)]
+
+
+def of_january(meter):
+    pipeline = config.load(meter.run.file)
+    bounds = ms_of("2025-01-01T00:00:00Z"), ms_of("2025-02-01T00:00:00Z")
+    return outstanding(pipeline, read_journal(pipeline), pipeline.spec().aggregates, *bounds)
+
+
+@MODES
+def test_a_replay_settles_rejects_for_good_and_one_that_fails_again_is_one_item(simulate, ids):
+    owner = owner_of(simulate, ids)
+    owner.send(500)
+    owner.send(5_000)
+    owner.upgrade("max = 100", "max = 1000")
+    owner.command("rejects replay")
+    for date in ("2025-01-02", "2025-01-12"):  # by then Kafka has forgotten the replay's offsets
+        owner.skip_to(date)
+        assert sorted(states(owner)) == [(500, "replayed"), (5_000, "open"), (5_000, "replayed")]
+        counted = owner.ask("rejects count")
+        assert (counted["total"], counted["open"], counted["settled"]) == (1, 1, 2)
+
+
+@pytest.mark.parametrize("ids", [INLINE, INGEST], ids=["inline", "ingest"])
+def test_a_reject_is_settled_when_its_event_counts_or_is_void(simulate, ids):
+    owner = owner_of(simulate, ids)
+    for amount in (101, 102, 103):
+        owner.send(amount, id=f"of {amount}")
+    owner.send(1, id="of 101")
+    owner.command("void", "--id", "of 102", "--reason", "a test", "--yes")
+    assert sorted(states(owner)) == [(101, "counted"), (102, "void"), (103, "open")]
+    assert of_january(owner).reasons == {"above_maximum": 1}
+
+
+@MODES
+def test_a_recount_settles_the_rejects_that_it_has_counted(simulate, ids):
+    owner = owner_of(simulate, ids)
+    owner.send(500)
+    owner.send(5_000)
+    owner.upgrade("max = 100", "max = 1000")
+    owner.skip_to("2025-02-03")
+    owner.skip_to("2025-02-04")
+    owner.command("recount", *JANUARY, "--reason", "a test", "--yes")
+    assert sorted(states(owner)) == [(500, "recounted"), (5_000, "open")]
+
+
+@pytest.mark.parametrize("is_large", [False, True], ids=["by digests", "by range"])
+def test_a_dismissal_covers_only_the_chosen_rejects_that_existed(simulate, monkeypatch, is_large):
+    if is_large:
+        monkeypatch.setattr(covered, "MAX_DIGESTS", 0)
+    owner = owner_of(simulate, INLINE)
+    owner.send(101, at="2024-12-31")
+    owner.send(102)
+    owner.send("many")
+    assert "--yes" in owner.command(*DISMISS[:-1], expect=2)
+    done = owner.ask(*DISMISS, "--reason", "above_maximum", *JANUARY)
+    assert done == {"id": "dismiss-1", "total": 1, "by_reason": {"above_maximum": 1}}
+    owner.send(103, ts=json.loads(owner.run.read("shop.in")[-1].value())["ts"] - 1)
+    expected = {101: "open", 102: "dismissed", "many": "open", 103: "open"}
+    assert dict(states(owner)) == expected
+
+    found = of_january(owner)
+    assert found.reasons == {"above_maximum": 1, "mistyped_field": 1}
+    assert [(one.id, one.note, one.reasons) for one in found.dismissed] == [
+        ("dismiss-1", "a test device", {"above_maximum": 1})
+    ]
+    assert "dismissed: 1 reject, above_maximum" in owner.command("journal")
+    owner.command("audit")
+    assert owner.follow() == []
+
+
+@MODES
+def test_a_dismissal_survives_a_rebuild(simulate, ids):
+    owner = owner_of(simulate, ids)
+    owner.send(500)
+    owner.command(*DISMISS)
+    owner.rebuild()
+    owner.send(600)
+    assert sorted(states(owner)) == [(500, "dismissed"), (600, "open")]
+    owner.command("audit")
+
+
+def test_a_reject_belongs_to_its_event_time_or_else_to_its_kafka_timestamp(simulate):
+    meter = Meter(simulate)
+    meter.send(1, at="2025-03-05")
+    meter.send(2, ts="noon", customer="bob")
+    assert states(meter, *JANUARY) == [(2, "open")]
+    assert states(meter, "--from", "2025-03-01") == [(1, "open")]
+    assert meter.ask("rejects count", "--by", "customer")["rejects"] == [
+        {"reason": "event_time_ahead", "value": "ada", "count": 1},
+        {"reason": "mistyped_field", "value": "bob", "count": 1},
+    ]
