@@ -11,7 +11,7 @@ from rich.text import Text
 
 from surecount._util.wording import plural
 from surecount.cli.console import Trimmed
-from surecount.model.config import Pipeline, dates, format_duration
+from surecount.model.config import Pipeline, format_duration
 from surecount.model.config.describe import condition_text, field_text, place_text, time_text, window_text
 from surecount.model.config.source import Source
 from surecount.model.spec import DAY_MS, MEASURE_KINDS, Aggregate, Transform
@@ -146,7 +146,7 @@ def _long_horizon(pipeline: Pipeline) -> dict[str, str]:
 
 
 def warnings(pipeline: Pipeline) -> list[str]:
-    """Warn of rejects in open windows, of copies that ``source.remember`` may miss, and of dates read as UTC."""
+    """Warn of rejects in open windows, and of copies that ``source.remember`` may miss."""
     source, found = pipeline.source, []
     longest = max(aggregate.windows.length_ms for aggregate in pipeline.aggregate)
     if pipeline.deduplicates and (accepted_ms := source.remember or source.horizon) < longest:
@@ -161,8 +161,6 @@ def warnings(pipeline: Pipeline) -> list[str]:
             "source.remember finds copies by id and event time, which is Kafka's timestamp here: a copy that is sent "
             "beyond the horizon with a new timestamp counts again; set source.event_time to a field"
         )
-    if of_dates := dates.of_settings(pipeline.spec()):
-        found.append(of_dates)
     return found
 
 

@@ -30,6 +30,9 @@ DAY_MS = 86_400_000
 MAIN_PATHWAY = "main"
 """The pathway of a pipeline that names none."""
 
+UNDECIDED: Final = ""
+"""The zone of dates if the pipeline file would have to name it."""
+
 EVEN: Final = "even"
 HASHED: Final = "hashed"
 """The values of ``state.placement``: how buckets are assigned to subtasks."""
@@ -128,6 +131,9 @@ class EventTime:
     With it, a number is a local time that is written as if it were UTC.
     The zone follows ``rules``, those of windows in the same zone; without any, the machine's.
     With ``zone_name``, the name of a zone may follow an offset.
+
+    Without a ``zone``, only a record may show that its time is a date: by its schema, or as a text. It is then read in
+    ``date_zone``, which follows ``rules``. With :data:`UNDECIDED`, a date stays a text, and so its record is rejected.
     """
 
     path: str | None = None
@@ -137,6 +143,12 @@ class EventTime:
     at: Place | None = None
     rules: tuple[ZoneRules, ...] = dataclass_field(default=(), compare=False)
     zone_name: bool = dataclass_field(default=False, repr=False)
+    date_zone: str | None = dataclass_field(default=None, repr=False)
+
+    @cached_property
+    def of_dates(self) -> EventTime:
+        """The setting by which dates are read, if there is a ``date_zone``."""
+        return replace(self, zone=self.date_zone or None, date_zone=None)
 
     @property
     def is_text(self) -> bool:

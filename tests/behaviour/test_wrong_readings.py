@@ -132,13 +132,14 @@ zone = "America/New_York"
 
 
 @pytest.mark.parametrize(("unit", "per_day"), [("d", 1), ("ms", 86_400_000)])
-def test_the_doctor_finds_dates_that_are_read_as_utc_and_its_cure_moves_them(simulate, unit, per_day):
+def test_days_count_in_the_zone_of_the_windows_and_the_doctor_finds_midnights_in_utc(simulate, unit, per_day):
     run = simulate(DATED.replace("UNIT", unit))
     for day, amount in ((20_027, 5), (20_028, 700)):  # 31 October and 1 November 2024
         run.produce("shop.in", json.dumps({"on": day * per_day, "n": amount}), key=b"ada")
-    cure = 'zone = "America/New_York"'
-    assert f"set {cure} in source.event_time" in " ".join(run.attempt("doctor").out.split())
-    run.file.write_text(run.file.read_text().replace('field = "on"', f'field = "on", {cure}'))
+    if unit == "ms":
+        cure = 'zone = "America/New_York"'
+        assert f"set {cure} in source.event_time" in " ".join(run.attempt("doctor").out.split())
+        run.file.write_text(run.file.read_text().replace('field = "on"', f'field = "on", {cure}'))
     assert "read as UTC" not in run.attempt("doctor", "--json").out
     run.command("submit")
     run.produce("shop.in", json.dumps({"on": 20_080 * per_day, "n": 1}), key=b"ada")

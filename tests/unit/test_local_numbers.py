@@ -57,7 +57,8 @@ def test_job_and_audit_read_a_number_on_the_clock_of_its_zone(unit, zone):
     right = [instant(number * DAY // PER_DAY[unit], zone) for number in numbers]
     for window_zone in (zone, None):
         assert times_of(meter({"unit": unit, "zone": zone}, window_zone), numbers) == right, f"seed {SEED}"
-    assert times_of(meter({"unit": unit}, zone), numbers) == [number * DAY // PER_DAY[unit] for number in numbers]
+    as_written = [number * DAY // PER_DAY[unit] for number in numbers]
+    assert times_of(meter({"unit": unit}, zone), numbers) == (right if unit == "d" else as_written)
 
 
 def test_the_rules_of_time_apply_to_the_instant():
@@ -129,27 +130,11 @@ def test_the_draft_warns_of_numbers_that_may_be_local_times():
 
 
 @pytest.mark.parametrize(
-    ("event_time", "window_zone", "warns"),
-    [
-        ({"unit": "d"}, NEW_YORK, True),
-        ({"format": "%d.%m.%Y", "zone": "UTC"}, NEW_YORK, True),
-        ({"unit": "d", "zone": NEW_YORK}, NEW_YORK, False),
-        ({"unit": "d"}, None, False),
-        ({"unit": "ms"}, NEW_YORK, False),
-        ({"format": "%d.%m.%Y %H", "zone": "UTC"}, NEW_YORK, False),
-    ],
-)
-def test_check_warns_of_a_date_in_windows_of_a_zone(event_time, window_zone, warns):
-    warnings = plan.warnings(meter(event_time, window_zone))
-    assert [f'set zone = "{NEW_YORK}"' in warning for warning in warnings] == [True] * warns
-
-
-@pytest.mark.parametrize(
     ("declared", "warns"),
     [
-        ({"type": "int", "logicalType": "date"}, True),
+        ({"type": "int", "logicalType": "date"}, False),
         ({"type": "long", "logicalType": "local-timestamp-micros"}, True),
-        ({"type": "int", "connect.name": "io.debezium.time.Date"}, True),
+        ({"type": "int", "connect.name": "io.debezium.time.Date"}, False),
         ({"type": "long", "connect.name": "io.debezium.time.Timestamp"}, True),
         ({"type": "long", "logicalType": "timestamp-millis"}, False),
         ("int", False),

@@ -72,6 +72,7 @@ class TextTimes:
         ).fullmatch
         self._usual = _USUAL[setting.unit] if has_unit else None
         self._zone = zone_of(setting)
+        self._zone_of_dates = self._zone or zone_of(setting.of_dates)
 
     def read(self, text: str) -> int:
         """Convert one text."""
@@ -87,7 +88,8 @@ class TextTimes:
         if days is None or hour > 23 or minute > 59 or second > 59:
             return NEVER
         local_s = days * (DAY_MS // 1_000) + hour * 3_600 + minute * 60 + second
-        ahead_s = offset_s(offset) if (offset := part("z")) else self._zone and self._zone.ahead_s(local_s)
+        zone = self._zone if part("H") else self._zone_of_dates
+        ahead_s = offset_s(offset) if (offset := part("z")) else zone and zone.ahead_s(local_s)
         if ahead_s is None:
             return NEVER
         return (local_s - ahead_s) * 1_000 + int((part("f") or "")[:3].ljust(3, "0"))

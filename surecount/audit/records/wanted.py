@@ -9,6 +9,9 @@ from datetime import datetime, timedelta
 from decimal import Decimal
 from typing import TYPE_CHECKING, Literal
 
+from surecount.audit.records.local_times import LocalZone, zone_of
+from surecount.model.spec import MAX_EVENT_TIME_MS
+
 if TYPE_CHECKING:
     from surecount.model.spec import Field, Spec
 
@@ -30,12 +33,15 @@ class MalformedError(ValueError):
 class Wanted:
     """A place in a document, and the needed places inside it; with ``is_whole``, all of them.
 
-    A timestamp here is an integer in ``unit``, or without one a text.
+    A timestamp here is an integer in ``unit``, or without one a text. If the place ``has_local_dates``, a date begins
+    in the ``zone``, and without one it is a text.
     """
 
     children: dict[str | int, Wanted] = field(default_factory=dict)
     is_whole: bool = False
     unit: str | None = None
+    has_local_dates: bool = False
+    zone: LocalZone | None = None
 
     @classmethod
     def of(cls, spec: Spec, fields: Iterable[Field], *, whole: bool = False) -> Wanted:
@@ -50,6 +56,7 @@ class Wanted:
             node.is_whole = whole
             if time.field is not None and time.field.place == used.place and not time.is_text:
                 node.unit = time.unit
+                node.has_local_dates, node.zone = time.date_zone is not None, zone_of(time.of_dates)
             elif used.type in _NUMBERS:
                 node.unit = "ms"
         return root
@@ -70,13 +77,23 @@ class Wanted:
 
     def moment(self, style: Literal["utc", "local", "date"]) -> Callable[[int], int | str]:
         """The function that gives the value of a timestamp here, from its nanoseconds since 1970."""
-        if self.unit is None and self is not NOTHING:
+        is_local_date, zone = style == "date" and self.has_local_dates, self.zone
+        if (self.unit is None and self is not NOTHING) or (is_local_date and zone is None):
             return lambda ns: _text(ns, style)
         step = NS["day" if self.unit == "d" else self.unit or "ns"]
+        if is_local_date and zone is not None:
+            return lambda ns: _start_of_day(ns, zone) // step
         return lambda ns: ns // step
 
 
 EVERYTHING, NOTHING = Wanted(is_whole=True), Wanted()
+
+
+def _start_of_day(utc_midnight_ns: int, zone: LocalZone) -> int:
+    """The instant at which a day begins in a zone, in ns. A day outside the range of event times stays outside."""
+    if not 0 <= utc_midnight_ns // NS["ms"] <= MAX_EVENT_TIME_MS:
+        return utc_midnight_ns
+    return utc_midnight_ns - zone.ahead_s(utc_midnight_ns // NS["s"]) * NS["s"]
 
 
 def _text(ns: int, style: str) -> int | str:

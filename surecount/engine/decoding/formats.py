@@ -174,7 +174,7 @@ class _WithSchemas:
             assert self._json is not None
             return self._json.document(batch, row, data) if header is None else strict_json.parse(data, self._spec)
         document = reader.document(data, self._wanted)
-        logical.convert_times(document, self._spec.timestamp_units)
+        logical.convert_times(document, self._spec.timestamp_units, self._spec.event_time)
         return document
 
     def verdict(self, batch: Values, row: int, value: bytes, to_record: ToRecord) -> Verdict:

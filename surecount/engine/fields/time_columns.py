@@ -8,6 +8,7 @@ from functools import cache, partial
 import numpy as np
 import numpy.typing as npt
 import pyarrow as pa
+import pyarrow.compute as pc
 
 from surecount.engine.fields.text_cursor import Bools, Cursor, Int32s
 from surecount.engine.fields.time_texts import DAY_S, WORDS, steps_of, zone_offset_s
@@ -18,6 +19,7 @@ Parts = dict[str, Int32s]
 """Numbers by the code of a format. ``f`` is in ms, and ``z`` in seconds."""
 
 _YEARS = 10_000
+_DATE_BYTES = len("2026-01-31")
 _MAX_DECIMALS = 64
 
 
@@ -31,6 +33,9 @@ def to_ms(texts: pa.Array, rows: Bools, time: EventTime) -> tuple[Int64s, Bools]
         has_offset = cursor.all if "z" in parts or "Z" in parts else ~cursor.all
     ok = cursor.ok & cursor.is_at_end()
     seconds = _days(parts, ok).astype(np.int64) * DAY_S + _second_of_day(parts, ok)
+    if time.date_zone:
+        ok &= has_offset | (pc.binary_length(texts).fill_null(0).to_numpy() == _DATE_BYTES)
+        time = time.of_dates
     if time.zone is None:
         ok &= has_offset
     elif (is_local := ok & ~has_offset).any():

@@ -126,6 +126,8 @@ def _ms(parts: Mapping[str, str], time: EventTime) -> int:
     local_s = _days(numbers) * DAY_S + hour * 3600 + minute * 60 + second
     if "z" in parts or "Z" in parts:
         offset_s = _stated_offset_s(parts.get("z", "Z"))
+    elif time.date_zone and "H" not in parts:
+        offset_s = zone_offset_s(local_s, time.date_zone, time.rules)
     elif time.zone is None:
         raise ValueError('it has no offset; a zone accepts it, such as zone = "UTC"')
     else:

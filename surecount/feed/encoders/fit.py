@@ -11,7 +11,7 @@ from surecount.feed.encoders.protobuf import Messages
 from surecount.feed.encoders.types import Declared, Type
 from surecount.model.config import dates
 from surecount.model.registry.schemas import InvalidSchemaError, Schema
-from surecount.model.spec import SCHEMA_MEMBER, Field, Spec
+from surecount.model.spec import SCHEMA_MEMBER, UNDECIDED, Field, Spec
 
 
 def misfits(spec: Spec, schemas: Sequence[Schema], name: str) -> Iterator[str]:
@@ -40,12 +40,8 @@ def misfits(spec: Spec, schemas: Sequence[Schema], name: str) -> Iterator[str]:
             paths = {".".join(path) for root in roots for path, _ in root.fields()}
             yield f"{name} has no field {field.place.name!r}{_similar(field.place.name, paths)}"
     time = spec.event_time
-    if time.field is not None and not (spec.transform or dates.is_date(time)):
-        is_date = any(one.kind == "time" and one.unit == "day" for one in types(time.field))
-        # Protobuf's DateTime says in each value whether it has a zone.
-        is_local = spec.format.kind == "avro" and any(one.is_local for one in types(time.field))
-        if (is_date or is_local) and (warning := dates.read_as_utc(spec, f"a date or a local time in {name}")):
-            yield warning
+    if time.field is not None and not spec.transform:
+        yield from _of_event_time(spec, types(time.field), name)
     for condition in () if spec.transform else (*spec.filters, *spec.checks):
         place = condition.field.place
         # The other types of a topic may be in other subjects.
@@ -56,6 +52,17 @@ def misfits(spec: Spec, schemas: Sequence[Schema], name: str) -> Iterator[str]:
             for value in map(str, (*(condition.allowed or ()), *condition.excluded)):
                 if value not in symbols:
                     yield f"{name} has no symbol {value!r} in {condition.field.name!r}{_similar(value, symbols)}"
+
+
+def _of_event_time(spec: Spec, types: Sequence[Type], name: str) -> Iterator[str]:
+    if any(one.unit == "day" and (one.kind == "time" or one.is_local) for one in types):
+        if spec.event_time.date_zone == UNDECIDED:
+            yield f"records of {name} are rejected: their event time is a date; set its zone in source.event_time"
+        return
+    # Protobuf's DateTime says in each value whether it has a zone.
+    is_local = spec.format.kind == "avro" and any(one.is_local for one in types)
+    if is_local and (warning := dates.read_as_utc(spec, f"a local time in {name}")):
+        yield warning
 
 
 def _roots(schema: Schema, spec: Spec) -> list[Type]:

@@ -82,7 +82,8 @@ class Rules:
             SOURCE: _digest(
                 replace(spec, aggregates=(), buckets=0, horizon_ms=0, schemas=None, event_time=EventTime())
             ),
-            EVENT_TIME: _digest(spec.event_time),
+            # Most records with a date_zone have no dates. So it counts among the zone rules, which mix nothing.
+            EVENT_TIME: _digest(replace(spec.event_time, date_zone=None)),
             SCHEMA: _digest(schemas and schemas.schema, schemas and schemas.message),
             FORMAT: _digest(spec.format.kind),
             CODE: self.code,

@@ -79,7 +79,10 @@ class Model(BaseModel):
     def _without_unset(self, dump: SerializerFunctionWrapHandler) -> Any:
         content = dump(self)
         for name in self.dumped_if_set:
-            field: Any = type(self).model_fields[name]  # get_default would inspect the factory each time
-            if getattr(self, name) == (field.default_factory() if field.default_factory else field.default):
+            if not self._is_dumped(name):
                 content.pop(name, None)
         return content
+
+    def _is_dumped(self, name: str) -> bool:
+        field: Any = type(self).model_fields[name]  # get_default would inspect the factory each time
+        return bool(getattr(self, name) != (field.default_factory() if field.default_factory else field.default))

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from surecount.model.config.units import format_duration
-from surecount.model.spec import DAY_MS
+from surecount.model.spec import DAY_MS, UNDECIDED
 
 if TYPE_CHECKING:
     from surecount.model.config.pipeline import Pipeline
@@ -40,6 +40,16 @@ def changed_defaults(was: Pipeline, now: Pipeline) -> Iterator[str]:
         before, after = getattr(was.source, name), getattr(now.source, name)
         if before != after and not now.source.is_stated(name):
             yield f"source.{name}: {_text(before)} → {_text(after)}"
+    time = now.source.event_time
+    if time != "kafka" and not time.is_stated("zone") and _zone_of_dates(was) != _zone_of_dates(now):
+        yield f"the zone of dates in source.event_time: {_zone_of_dates(was)} → {_zone_of_dates(now)}"
+
+
+def _zone_of_dates(pipeline: Pipeline) -> str:
+    time = pipeline.spec().event_time
+    if time.date_zone == UNDECIDED:
+        return "not set"
+    return time.zone or time.date_zone or "UTC"
 
 
 def _text(ms: int | None) -> str:

@@ -9,7 +9,7 @@ from decimal import Decimal, InvalidOperation
 from typing import Annotated, Any, ClassVar, Literal, Self
 from zoneinfo import ZoneInfo
 
-from pydantic import BeforeValidator, Field, model_validator
+from pydantic import BeforeValidator, Field, PrivateAttr, model_validator
 
 from surecount.model import decimals
 from surecount.model import spec as specs
@@ -206,16 +206,41 @@ class EventTimeField(Placed):
     format: str | None = Field(None, min_length=1, max_length=200)
     """The layout of any other text, by `strptime` codes, such as `%d/%b/%Y:%H:%M:%S %z`. It replaces `unit`."""
     zone: str | None = None
-    """The time zone of texts without an offset, which are else rejected, or of numbers that are local times."""
+    """The time zone of texts without an offset, which are else rejected, or of numbers that are local times.
+    Default for dates: that of the windows."""
     zone_name: bool = False
     """Whether to ignore the name of a zone after a text's offset, as Go, Java and JavaScript print it."""
+
+    _follows_windows: bool = PrivateAttr(False)
+
+    @property
+    def is_date(self) -> bool:
+        """Whether the settings say that it has neither a time of day nor an offset."""
+        if self.format is None:
+            return self.unit == "d"
+        return {*re.findall("%(.)", self.format)}.isdisjoint("HIzZ")
+
+    @property
+    def follows_windows(self) -> bool:
+        """Whether the values that turn out to be dates are read in the zone of the windows."""
+        return self._follows_windows
+
+    def following_windows(self) -> Self:
+        """A copy that :attr:`follows_windows`."""
+        copy = self.model_copy()
+        copy._follows_windows = True
+        return copy
+
+    def _is_dumped(self, name: str) -> bool:
+        # By a zone of null, a stored configuration differs from those up to 0.5.0, and these releases can read it.
+        return (name == "zone" and self._follows_windows) or super()._is_dumped(name)
 
     @model_validator(mode="after")
     def _consistent(self) -> Self:
         if self.format is not None:
             if self.unit != "ms":
                 raise ValueError(f"format and unit = {self.unit!r} both say how to read the time; remove unit")
-            _check_format(self.format, has_zone=self.zone is not None)
+            _check_format(self.format, has_zone=self.zone is not None or self.is_date)
         if self.zone is not None:
             if self.format is None and self.unit == "rfc3339":
                 raise ValueError('zone is for times without an offset: set unit = "iso8601", or a format')

@@ -10,6 +10,7 @@ from pydantic import Field, ModelWrapValidatorHandler, PrivateAttr, ValidationIn
 
 from surecount.errors import SurecountError
 from surecount.model import spec as specs
+from surecount.model.config import dates
 from surecount.model.config.aggregate import Aggregate
 from surecount.model.config.audit import Audit
 from surecount.model.config.base import Model, is_stored
@@ -148,6 +149,15 @@ class Pipeline(Model):
             topics = topics.model_copy(update={"dropped": pipeline._default_topic("dropped")})
         pipeline.__dict__.update(source=source, topics=topics)
         return pipeline
+
+    @model_validator(mode="after")
+    def _default_zone_of_dates(self, info: ValidationInfo) -> Self:
+        """A stored configuration that lacks the zone has read dates as UTC."""
+        time = self.source.event_time
+        if time != "kafka" and (not is_stored(info) or time.is_stated("zone")):
+            time = dates.with_default_zone(time, self.source.format, self.aggregate)
+            self.__dict__["source"] = self.source.with_defaults(event_time=time)
+        return self
 
     @model_validator(mode="after")
     def _names_differ(self) -> Self:
@@ -460,9 +470,6 @@ class Pipeline(Model):
         """The spec for workers of the job that reads the raw topics."""
         time = self.source.event_time
         event_time = specs.EventTime() if time == "kafka" else time.spec()
-        # By other rules than the windows', a local time near midnight would count in the wrong day.
-        if event_time.zone and (same := [one for one in self.aggregate if one.zone == event_time.zone]):
-            event_time = replace(event_time, rules=same[0].windows.rules)
         of_source = {field.place: field for field in (*self.source.id_fields, event_time.field) if field}
         declared = {field.place: field for aggregate in self.aggregate for field in aggregate.declared} | of_source
         spec = specs.Spec(
@@ -480,7 +487,13 @@ class Pipeline(Model):
             horizon_ms=self.source.horizon,
             transform=self.source.transform_spec(),
         )
-        return self.source.fitted(spec)
+        if time != "kafka" and time.follows_windows:
+            event_time = replace(event_time, date_zone=dates.zone_of_dates(spec))
+        # By other rules than the windows', a local time near midnight would count in the wrong day.
+        zone = event_time.zone or event_time.date_zone
+        if zone and (same := [one for one in self.aggregate if one.zone == zone]):
+            event_time = replace(event_time, rules=same[0].windows.rules)
+        return self.source.fitted(replace(spec, event_time=event_time))
 
     def aggregate_spec(self) -> specs.Spec:
         """The spec for workers of the aggregate job.

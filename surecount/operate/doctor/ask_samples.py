@@ -41,11 +41,9 @@ def sample_topics(pipeline: Pipeline) -> Sampled | Unknown:
 def _doubts(spec: Spec, sampled: list[samples.Sample], first_topic: str) -> Iterator[str]:
     if of_keys := samples.binary_number(spec, sampled):
         yield of_keys
-    # The check of time zones reports a date that the settings show. With any zone, the user has decided.
-    if spec.event_time.zone is None and not dates.is_date(spec.event_time):
-        of_dates = dates.read_as_utc(spec, "at midnight in all sampled records, like a date")
-        if of_dates and samples.are_dates(spec, sampled, first_topic, clock.now_ms()):
-            yield of_dates
+    of_dates = dates.read_as_utc(spec, "at midnight in all sampled records, like a date")
+    if of_dates and samples.are_dates(spec, sampled, first_topic, clock.now_ms()):
+        yield of_dates
 
 
 def _misfits_of_records(pipeline: Pipeline, registry: Registry, sampled: list[samples.Sample]) -> tuple[str, ...]:

@@ -118,7 +118,7 @@ CHECKS: tuple[Check, ...] = (
     ),
     Check(
         "time_zones",
-        "the time zone rules of the aggregate job, against the installed tzdata; dates that are read as UTC",
+        "the time zone rules of the aggregate job, against the installed tzdata",
         "a job keeps the rules that it was started with, also if a country has changed them since",
         "`surecount upgrade PIPELINE` applies the new rules to the windows after the open ones",
         window_rules.time_zones,

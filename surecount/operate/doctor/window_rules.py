@@ -8,7 +8,6 @@ from surecount.cluster.flink import zone_rules
 from surecount.cluster.kafka.settings import Topic
 from surecount.cluster.kafka.topic_rules import APPLY, short_of_retention
 from surecount.errors import SurecountError
-from surecount.model.config import dates
 from surecount.model.config.describe import window_text
 from surecount.model.config.zones import tzdata_version
 from surecount.model.spec import DAY_MS
@@ -54,13 +53,11 @@ def _deletes_by_age(topic: Topic) -> bool:
 
 
 def time_zones(facts: Facts) -> Iterator[Finding]:
-    """Dates are read in the zone of the windows, and the job follows the newest rules that this machine knows."""
+    """The job follows the newest rules that this machine knows."""
     pipeline = facts.pipeline
     if not any(aggregate.windows.zone for aggregate in pipeline.aggregate):
         yield Finding("ok", "all windows are in UTC")
         return
-    if of_dates := dates.of_settings(pipeline.spec()):
-        yield Finding("warn", of_dates, "correct the pipeline file, upgrade, and recount")
     runs = require(facts.runs).get(pipeline.aggregate_job.short_name, ())
     try:
         kept, newest = (zone_rules.for_run(pipeline, runs, now_ms) for now_ms in (None, facts.now_ms))

@@ -181,6 +181,9 @@ def _settings(was: Pipeline, now: Pipeline) -> Iterator[str]:
         else:
             old, new = _text(before.get(name)), _text(after.get(name))
         yield f"{name}: {old} → {new}"
+    old_zone, new_zone = (side.spec().event_time.date_zone for side in (was, now))
+    if old_zone != new_zone and new_zone:
+        yield f"an event time that is a date is read in {new_zone} from now on"
 
 
 def _placement(pipeline: Pipeline, job: Job, run: Run) -> Iterator[str]:

@@ -169,6 +169,8 @@ class _Reader:
             node.put(cells.Marks(rows, FALSE + (numbers > 0)))
         elif of.time is None:
             node.put(cells.Integers(rows, unzigzag(numbers)))
+        elif of.time[1] == "date" and node.dates is not None:
+            node.put(*cells.local_dates(rows, unzigzag(numbers), node.dates))
         else:
             node.put(*cells.times(rows, unzigzag(numbers), *of.time, node.unit))
 

@@ -13,8 +13,9 @@ import pyarrow.compute as pc
 from surecount.engine.decoding.encodings import logical
 from surecount.engine.decoding.encodings.walk import Int64s
 from surecount.engine.fields.arrow_columns import WIDE, to_list
+from surecount.engine.fields.time_columns import from_local
 from surecount.engine.fields.tokens import INTEGER, NUMBER, STRING, UNREAD
-from surecount.model.spec import Field
+from surecount.model.spec import DAY_MS, EventTime, Field
 
 Kinds = npt.NDArray[Any] | int
 
@@ -117,6 +118,13 @@ def times(rows: Int64s, values: Int64s, unit: str, style: logical.Style, wanted:
     elif have < want:
         values = values // (want // have)
     return [Integers(rows, values) if wanted else Texts(rows, _time_texts(values, style)), *unread]
+
+
+def local_dates(rows: Int64s, days: Int64s, setting: EventTime) -> list[Cells]:
+    """Return days since 1970 as the instants at which they begin in the setting's zone, or without one as texts."""
+    if setting.zone is None:
+        return times(rows, days, "d", "date", None)
+    return times(rows, from_local(days * DAY_MS, setting), "ms", "utc", setting.unit)
 
 
 def _time_texts(ns: Int64s, style: logical.Style) -> pa.Array:

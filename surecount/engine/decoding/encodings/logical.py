@@ -8,8 +8,9 @@ from datetime import datetime, timedelta
 from decimal import Decimal
 from typing import Any, Literal
 
+from surecount.engine.fields.time_texts import from_local
 from surecount.engine.fields.tokens import Parts
-from surecount.model.spec import TimeUnit
+from surecount.model.spec import EventTime, Place, TimeUnit
 
 Style = Literal["utc", "local", "date"]
 """How a time is written as text."""
@@ -24,10 +25,12 @@ _EPOCH = datetime(1970, 1, 1)
 
 class _TimeText(str):
     ns: int
+    style: Style
 
 
 class _TimeNumber(int):
     ns: int
+    style: Style
 
 
 def time(ns: int, style: Style) -> str | int:
@@ -41,12 +44,12 @@ def time(ns: int, style: Style) -> str | int:
     else:
         decimals = f".{fraction:09}".removesuffix("000").removesuffix("000") if fraction else ""
         value = _TimeText(text[:10] if style == "date" else text + decimals + "Z" * (style == "utc"))
-    value.ns = ns
+    value.ns, value.style = ns, style
     return value
 
 
-def convert_times(document: dict[str, Any], units: Mapping[Parts, TimeUnit]) -> None:
-    """Replace the times at these paths with integers in these units."""
+def convert_times(document: dict[str, Any], units: Mapping[Parts, TimeUnit], event_time: EventTime) -> None:
+    """Replace the times at these paths with integers in these units. See :func:`dates_at` for the event time."""
     for parts, unit in units.items():
         parent: Any = None
         value: Any = document
@@ -56,8 +59,23 @@ def convert_times(document: dict[str, Any], units: Mapping[Parts, TimeUnit]) -> 
                 value = parent[part] if isinstance(parent, list) and part < len(parent) else None
             else:
                 value = parent.get(part) if isinstance(parent, dict) else None
-        if isinstance(value, _TimeText | _TimeNumber):
+        if not isinstance(value, _TimeText | _TimeNumber):
+            continue
+        dates = dates_at(parts, event_time) if value.style == "date" else None
+        if dates is None:
             parent[parts[-1]] = value.ns // NS[unit]
+        elif dates.zone is not None:
+            parent[parts[-1]] = from_local(value.ns // NS["ms"], dates) * NS["ms"] // NS[unit]
+
+
+def dates_at(parts: Parts, event_time: EventTime) -> EventTime | None:
+    """Return the setting by which a date at a path becomes a number; None for its midnight in UTC.
+
+    If that setting has no zone, the date stays a text.
+    """
+    if event_time.date_zone is None or event_time.field is None or event_time.is_text:
+        return None
+    return event_time.of_dates if event_time.field.place == Place("value", tuple(parts)) else None
 
 
 def decimal(unscaled: bytes, scale: int) -> int | Decimal:

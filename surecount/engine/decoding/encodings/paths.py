@@ -9,11 +9,12 @@ import numpy as np
 import pyarrow as pa
 
 from surecount.engine.decoding.encodings.cells import Cells, Marks, Texts
+from surecount.engine.decoding.encodings.logical import dates_at
 from surecount.engine.decoding.encodings.walk import Int64s
 from surecount.engine.fields.arrow_columns import only
 from surecount.engine.fields.tokens import ARRAY, MISSING, OBJECT, UNREAD, Parts, TokenColumn
 from surecount.engine.fields.typed_columns import TypedColumn
-from surecount.model.spec import SCHEMA_MEMBER, Field, Input, Spec
+from surecount.model.spec import SCHEMA_MEMBER, EventTime, Field, Input, Spec
 
 
 @dataclass(eq=False)
@@ -23,6 +24,7 @@ class Node:
     - ``is_field``: whether a field ends here.
     - ``items``: the paths that a transform reads in every item of an array here. Only documents have these.
     - ``unit``: the unit in which a timestamp is wanted here; None for its text.
+    - ``dates``: the setting by which a date is read here, unless it is its midnight in UTC.
     - ``cells``: what a walk has found. Rows without cells lack the path, or have null.
     """
 
@@ -30,6 +32,7 @@ class Node:
     is_field: bool = False
     items: Node | None = None
     unit: str | None = None
+    dates: EventTime | None = None
     cells: list[Cells] = field(default_factory=list)
 
     @classmethod
@@ -40,6 +43,7 @@ class Node:
             if used.place.kind == "value":
                 node = root.at(used.place.parts)
                 node.is_field, node.unit = True, spec.timestamp_units.get(used.place.parts)
+                node.dates = dates_at(used.place.parts, spec.event_time)
         root._add_arrays(spec.transform.inputs if spec.transform else ())
         return root
 

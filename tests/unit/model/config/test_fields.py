@@ -78,7 +78,7 @@ def test_a_condition_takes_its_type_from_the_file_or_from_its_values(where, cond
         ({"event_time": {"field": "t", "unit": "rfc3339", "zone": "UTC"}}, {}, 'set unit = "iso8601"'),
         ({"event_time": {"field": "t", "unit": "iso8601", "zone": "Mars"}}, {}, "'Mars' is not a time zone"),
         ({"event_time": {"field": "t", "unit": "iso8601", "zone": "../x"}}, {}, "is not a time zone"),
-        ({"event_time": {"field": "t", "format": "%Y-%m-%d"}}, {}, "format has no offset"),
+        ({"event_time": {"field": "t", "format": "%Y-%m-%d %H"}}, {}, "format has no offset"),
         ({"event_time": {"field": "t", "format": "%b %d %z"}}, {}, "needs a whole date"),
         ({"event_time": {"field": "t", "format": "%F %z"}}, {}, "format has %F"),
         ({"event_time": {"field": "t", "format": "%Y %j %I %z"}}, {}, "%I and %p together"),
