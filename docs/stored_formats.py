@@ -61,6 +61,7 @@ FORMATS = (
     Format("ids and digests of `audit --follow`", f"{_MEMBER} in their heads", "audit.follow.shelf"),
     Format("manifest of [subtotals](../internals/subtotals.md)", _MEMBER, "audit.subtotals.manifest"),
     Format("count in subtotals", "part of each file's digest of the rules", "audit.subtotals.rules"),
+    Format("timeline in subtotals", "`timeline` in each head", "audit.subtotals.timeline"),
     Format("landmarks of subtotals", f"{_MEMBER} in each file", "history.evidence.input.landmarks"),
     Format("notes of lost records", f"{_MEMBER} in each note", "history.evidence.input.noted"),
     Format("days of subtotals", "part of each file's name", "audit.subtotals.day_files"),

@@ -146,14 +146,15 @@ class Client:
             control.upgrade(plans, within_s=default_within_s(self._pipeline), parallelism=parallelism, accepted=accept)
         return plans
 
-    def status(self) -> Status:
-        """Ask Flink for the health of the jobs."""
+    def status(self, *, accept: Collection[str] = ()) -> Status:
+        """Ask Flink for the health of the jobs. A check that lacks a right is a problem, unless ``unchecked``."""
         from surecount.cluster.flink.rest import Flink
         from surecount.operate.doctor import health
+        from surecount.operate.doctor.findings import needs_all
         from surecount.operate.lifecycle.clusters import flink_url
 
         names = {job.name for job in self._pipeline.jobs}
-        listed = health.of_jobs(Flink(flink_url(self._directory, self._flink)), names)
+        listed = health.of_jobs(Flink(flink_url(self._directory, self._flink)), names, is_strict=needs_all(accept))
         newest = {job.name: job for job in reversed(listed)}
         is_running = {name for name, job in newest.items() if job.state == "RUNNING"} == names
         return Status(tuple(newest.values()), is_running, tuple(text for job in listed for text in job.problems))
@@ -175,32 +176,43 @@ class Client:
 
         With ``view``, the databases of the view are compared, too. If nothing of one could be compared, its entry in
         ``report.views`` has ``is_unknown``. With ``fresh``, stored subtotals are ignored.
+
+        The report lists all differences. If it has none, but a part could not be checked, SurecountError is raised.
         """
         from surecount.answers.view.contents import databases_of
+        from surecount.audit.books.differences import naming_all
         from surecount.audit.run import audit
         from surecount.history.cuts.checkpointed_output import CheckpointedOutput
         from surecount.history.periods.bounds import optional_range
         from surecount.operate.lifecycle.clusters import cluster_and_history
+        from surecount.operate.lifecycle.unchecked import refuse_unchecked, with_unread_ledger
 
         pipeline = self._current()
         flink, past = cluster_and_history(pipeline, self._directory, self._flink, self._on_note)
         between = optional_range(pipeline, _optional_text(since), _optional_text(until), None)
         views = databases_of(pipeline, self._file, between) if view else []
-        return audit(
-            pipeline, history=past, bounded=bounded, timeout_s=timeout_s, views=views, between=between, fresh=fresh,
-            ask_flink=CheckpointedOutput(pipeline, flink),
-        )  # fmt: skip
+        with naming_all():
+            report = audit(
+                pipeline, history=past, bounded=bounded, timeout_s=timeout_s, views=views, between=between, fresh=fresh,
+                ask_flink=CheckpointedOutput(pipeline, flink), books_of_range=True,
+            )  # fmt: skip
+        report = with_unread_ledger(report, flink, self._directory, self._flink)
+        if report.balanced:
+            refuse_unchecked(report.unchecked)
+        return report
 
-    def doctor(self) -> list[dict[str, Any]]:
+    def doctor(self, *, accept: Collection[str] = ()) -> list[dict[str, Any]]:
         """Check for risks of loss, duplicates and delay. A finding raises no error.
 
         Each check has ``id``, ``state``, ``findings``, ``why`` and ``mend``. Its state is ``ok``, ``unknown``,
-        ``warn``, ``broken`` or ``fail``; the command exits with 1 for the last two.
+        ``warn``, ``broken`` or ``fail``; the command exits with 1 for the last two. A check that lacks a right is
+        ``broken``, or ``unknown`` if ``accept`` has ``unchecked``.
         """
         from surecount.operate.doctor import diagnose
         from surecount.operate.lifecycle.clusters import find_cluster
 
-        return [row.to_dict() for row in diagnose(self._pipeline, *find_cluster(self._directory, self._flink))]
+        flink, environment = find_cluster(self._directory, self._flink)
+        return [row.to_dict() for row in diagnose(self._pipeline, flink, environment, accept)]
 
     def journal(self) -> list[dict[str, Any]]:
         """List recounts, voids and closed periods, the oldest first, as ``surecount journal --json`` does."""
@@ -284,24 +296,30 @@ class Client:
             self._on_note(warning)
         return summary.to_dict()
 
-    def update_view(self) -> None:
+    def update_view(self, *, accept: Collection[str] = ()) -> None:
         """Copy the present results and corrections to the database for queries, like ``surecount view --once``.
 
         The pipeline's ``view`` names the database: by default, a SQLite file. A running ``surecount view`` makes this
-        needless.
+        needless. It raises SurecountError if the job has output left to commit, or if that is unknown and ``accept``
+        lacks ``unchecked``.
         """
         from surecount.answers.view import places
         from surecount.answers.view.fill import fill_once
         from surecount.answers.view.stores import members
+        from surecount.operate.lifecycle.unchecked import unwritten_output
 
         pipeline = places.located(self._current(), self._file, above=False)
+        unwritten = unwritten_output(pipeline, self._directory, self._flink, accept, self._on_note)
         for member in members(pipeline, self._on_note):
-            if lost := [missing for missing in fill_once(pipeline, member.database) if missing.lost]:
+            gaps = fill_once(pipeline, member.database, is_doubted=unwritten is not None)
+            if lost := [missing for missing in gaps if missing.lost]:
                 raise SurecountError(
                     f"{member.database} lacks records; the first: {lost[0].reason}",
                     "`surecount audit PIPELINE --view` names their offsets",
                     exit_code=1,
                 )
+        if unwritten is not None:
+            raise unwritten
 
     def query(
         self,
@@ -395,7 +413,9 @@ class Client:
         _check_parallelism(parallelism)
         names = [aggregate] if isinstance(aggregate, str) else aggregate or ()
         bounds = _text(since), _text(until)
-        options = Options(*bounds, reason, names, zone, dry_run, trust_timestamps, parallelism, timeout_s)
+        options = Options(
+            *bounds, reason, names, zone, dry_run, trust_timestamps, parallelism, timeout_s, lists_all=True
+        )
         flink, environment = find_cluster(self._directory, self._flink)
         return recount(self._pipeline, self._file, flink, environment, options, Observer(self._on_note))
 
@@ -500,6 +520,7 @@ class Client:
         records, and ``read_all`` reads every offset. A difference raises no error: ask ``answer["verdict"]``.
         """
         from surecount.operate.lifecycle.explaining import Request, explained
+        from surecount.operate.lifecycle.unchecked import refuse_unchecked
 
         texts = [
             f'{{"{name}":null}}' if value is None else f"{name}={_text(value)}" for name, value in (key or {}).items()
@@ -508,6 +529,8 @@ class Client:
         answer = explained(self._pipeline, request, self._directory, self._flink)
         for note in answer["notes"]:
             self._on_note(note)
+        if answer["verdict"] in ("adds_up", "open"):
+            refuse_unchecked(answer.get("unchecked", ()))
         return answer
 
     def send(

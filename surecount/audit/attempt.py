@@ -33,7 +33,7 @@ from surecount.audit.tasks.work import Runner
 from surecount.cluster.kafka.partition import TopicPartition
 from surecount.cluster.kafka.reader import DeletedError, NoAnswerError
 from surecount.cluster.kafka.refusals import NoBrokerError
-from surecount.errors import SurecountError
+from surecount.errors import DeniedError, SurecountError
 from surecount.history.cuts.consistent_cut import Cut
 from surecount.history.cuts.stages import Stage, aggregate_stage, ingest_stage, relay_stage
 from surecount.history.cuts.waiting_output import WaitingOutput
@@ -63,6 +63,7 @@ class Question:
     copies: CopyQuestion | None
     runner: Runner
     waiting: WaitingOutput
+    books_of_scope: bool = False
 
     def past(self, job: str) -> Past:
         """What the run ledger knows of a job."""
@@ -106,6 +107,7 @@ class Attempt:
             copies=question.copies,
             subtotals=subtotals,
             prepare=self._prepare,
+            books_of_scope=question.books_of_scope,
         )
 
     def report(self) -> Report:
@@ -114,14 +116,19 @@ class Attempt:
 
         # 1. The aggregate job, with inline deduplication, running totals and the entries of the journal. It comes
         # first: its results tell when the deleted records of the clean topic had been read.
-        running_topic, notes = self._running_topic()
+        reports = []
+        try:
+            running_topic, notes = self._running_topic()
+        except DeniedError as error:
+            running_topic, notes = None, []
+            reports.append(self._unchecked(f"running totals are not checked: {error.message}"))
         with self._opened:
             aggregate = self._prove_aggregate(running_topic)
         if self._subtotals is not None and aggregate.balanced:
             upkeep.tidy(self._subtotals, self._begins)
 
         # 2. The way into Kafka: each event that a spool has accepted, and each record that a relay has copied.
-        reports = self._prove_spools()
+        reports += self._prove_spools()
         for pathway in pipeline.pathways:
             if pipeline.is_relayed(pathway):
                 reports.append(self._prove_relay(pathway))
@@ -193,7 +200,8 @@ class Attempt:
 
     def _prove_ingest(self, cut: Cut) -> Report:
         since_ms = self._scope.begin if self._scope and cut.skipped else NEVER
-        return self._upstream.ingest(cut, self._count.read_times, since_ms)
+        books_of = self._scope if self._question.books_of_scope else None
+        return self._upstream.ingest(cut, self._count.read_times, since_ms, books_of=books_of)
 
     def _prove_views(self) -> list[Report]:
         question = self._question
@@ -234,8 +242,8 @@ class Attempt:
         return cut
 
     def _unchecked(self, note: str) -> Report:
-        """The report on a part whose cluster does not answer."""
-        return Report(self._pipeline.name, (), (), 0, {}, (note,), 0.0)
+        """The report on a part whose cluster does not answer, or refuses this user."""
+        return Report(self._pipeline.name, (), (), 0, {}, (note,), 0.0, unchecked=(note,))
 
 
 def _with_filtered(aggregate: Report, ingest: Report, pipeline: Pipeline) -> Report:

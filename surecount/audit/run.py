@@ -53,6 +53,7 @@ def audit(
     fresh: bool = False,
     runner: Runner | None = None,
     ask_flink: AskFlink | None = None,
+    books_of_range: bool = False,
 ) -> Report:
     """Count a pipeline's input, and compare it with results, corrections and rejects.
 
@@ -69,6 +70,8 @@ def audit(
     - ``fresh``: use no stored subtotals, and store none. If it finds a difference, delete those that may hide it.
     - ``runner``: runs the tasks that count records and judge ids. By default, local processes do.
     - ``ask_flink``: tells whether the jobs have output to write again.
+    - ``books_of_range``: the books also leave out the rejected, filtered and duplicate records that are not ``between``
+      those times. Subtotals of release 0.5.0 cannot tell that, so their records are read again.
 
     Raises SurecountError if Kafka does not answer, topics are missing, a job's offsets keep moving, or its output waits
     to be written again.
@@ -79,8 +82,9 @@ def audit(
     doubts: list[str] = []
     waiting = WaitingOutput(pipeline, ask_flink, doubts.append)
     question = Question(
-        pipeline, history or {}, bounded, timeout_s, on_progress, tuple(views), copies, runner or Pool(), waiting
-    )
+        pipeline, history or {}, bounded, timeout_s, on_progress, tuple(views), copies, runner or Pool(), waiting,
+        books_of_scope=books_of_range and between is not None,
+    )  # fmt: skip
     scope = _scope_of(question, between)
     past = question.past("aggregate")
     subtotals = None if fresh else Subtotals.of(pipeline, past)

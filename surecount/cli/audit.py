@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Sequence
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from functools import partial
 from pathlib import Path
 from typing import Annotated, NoReturn
@@ -14,6 +14,7 @@ import typer
 from surecount._util.garbage import make_no_more_heaps, sparing_modules
 from surecount._util.wording import plural
 from surecount.audit import run as auditing
+from surecount.audit.books.differences import naming_all
 from surecount.audit.books.report import Report
 from surecount.audit.count.share import Share
 from surecount.audit.count.state import Store
@@ -48,6 +49,7 @@ from surecount.history.versions import NO_PAST, History, Past
 from surecount.model.config import Pipeline, parse_duration
 from surecount.operate.lifecycle import opening
 from surecount.operate.lifecycle.clusters import cluster_and_history, cluster_if_any, flink_url
+from surecount.operate.lifecycle.unchecked import refuse_unchecked, with_unread_ledger
 
 
 def audit(
@@ -87,7 +89,7 @@ def audit(
     The audit compares every window and sum, and shares no code with the jobs. It keeps subtotals of the input, so
     that it has to read only what is new.
 
-    With --from and --to, it reads only what can concern these windows.
+    With --from and --to, the books are those of these windows, and it reads only what can concern them.
 
     With --follow, it never ends. It checks ingest and the aggregate job, but not relays and spools.
     """
@@ -107,7 +109,7 @@ def audit(
                 store = Store(own_folder(state or directory / "audit", present), present.name, share)
                 past_of = _Pasts(present, directory, flink)
                 cluster = cluster_if_any(directory, flink)
-                with suppress(_SwitchedError), keeping():
+                with suppress(_SwitchedError), keeping(), naming_all() if as_json else nullcontext():
                     _follow(present, store, share, past_of, timeout_s, as_json=as_json, runner=runner, flink=cluster)
     for option, value in (("--state", state), ("--sample", sample), ("--shard", shard)):
         if value is not None:
@@ -118,16 +120,19 @@ def audit(
     cluster, known = cluster_and_history(loaded, directory, flink, print_wrapped_note)
     views = _views(loaded, pipeline, between) if with_view else []
     runner = runner_for(pipeline, directory, flink, parallelism)
-    report = run_audit(
-        loaded, known, bounded=bounded, timeout_s=timeout_s, views=views, between=between, fresh=fresh, runner=runner,
-        flink=cluster,
-    )  # fmt: skip
+    with naming_all() if as_json else nullcontext():
+        report = run_audit(
+            loaded, known, bounded=bounded, timeout_s=timeout_s, views=views, between=between, fresh=fresh,
+            runner=runner, flink=cluster,
+        )  # fmt: skip
+    report = with_unread_ledger(report, cluster, directory, flink)
     if as_json:
         print_json(report.to_dict())
     else:
         report.print(out)
     if not report.balanced or any(view.is_unknown for view in report.views):
         raise typer.Exit(1)
+    refuse_unchecked(report.unchecked)
 
 
 def _views(pipeline: Pipeline, file: Path, between: tuple[int, int] | None) -> list[Open]:
@@ -266,6 +271,7 @@ def run_audit(
             views=views,
             between=between,
             fresh=fresh,
+            books_of_range=True,
             runner=runner,
             ask_flink=CheckpointedOutput(pipeline, flink),
         )

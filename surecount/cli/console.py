@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass
 from functools import wraps
+from itertools import islice
 from pathlib import Path
 from types import FrameType
 from typing import Annotated, Any
@@ -315,4 +316,7 @@ def listen_address(listen: str, option: str = "--listen") -> tuple[str, int]:
 
 def print_json(content: Any) -> None:
     """Print JSON on standard output, without wrapping or styles."""
-    sys.stdout.write(json.dumps(content, indent=2, default=str) + "\n")
+    pieces = json.JSONEncoder(indent=2, default=str).iterencode(content)
+    while text := "".join(islice(pieces, 10_000)):  # the text of many rows is never in memory at once
+        sys.stdout.write(text)
+    sys.stdout.write("\n")

@@ -14,7 +14,7 @@ from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err
 from surecount.cluster.flink.run_ledger import Ledger
 from surecount.cluster.flink.snapshots import Folders
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY
-from surecount.errors import SurecountError
+from surecount.errors import UNCHECKED, SurecountError
 from surecount.operate.doctor import Row, diagnose
 from surecount.operate.doctor.findings import ALARMS
 from surecount.operate.lifecycle import opening
@@ -30,24 +30,25 @@ def doctor(
     flink: FlinkUrl = None,
     accept: Annotated[
         list[str] | None,
-        typer.Option(metavar=_LOST, help="Accept the commits that a release before 0.6.0 has lost."),
+        typer.Option(metavar="CODE", help=f"Accept {UNCHECKED}, or the {_LOST} of a release before 0.6.0."),
     ] = None,
     show_all: Annotated[bool, typer.Option("--all", help="Show passed checks, too.")] = False,
     as_json: AsJson = False,
 ) -> None:
     """Check for risks of loss, duplicates and delay; exit 1 on failure.
 
-    Each finding comes with its reason and a remedy. A check that an error keeps from looking is a failure, too.
+    Each finding comes with its reason and a remedy. A check that cannot look is a failure, too. If it lacks a right,
+    or the brokers hide a setting, --accept unchecked lets it pass as unknown.
     """
-    if unknown := [code for code in accept or () if code != _LOST]:
-        raise SurecountError(f"--accept {unknown[0]}: no such code", f"the doctor accepts {_LOST} only")
+    if unknown := [code for code in accept or () if code not in (_LOST, UNCHECKED)]:
+        raise SurecountError(f"--accept {unknown[0]}: no such code", f"the doctor accepts {_LOST} and {UNCHECKED}")
     loaded = opening.load(pipeline, directory, flink)
     cluster, environment = find_cluster(directory, flink)
-    if accept:
+    if _LOST in (accept or ()):
         for job in loaded.jobs:
             Ledger(Folders.of(cluster).savepoints, job.name).settle()
     with err.status("asking Kafka and Flink"):
-        rows = diagnose(places.located(loaded, pipeline), cluster, environment)
+        rows = diagnose(places.located(loaded, pipeline), cluster, environment, accept or ())
     if as_json:
         print_json([row.to_dict() for row in rows])
     else:

@@ -22,8 +22,10 @@ from surecount.errors import SurecountError
 from surecount.model.measure_traits import TRAITS
 from surecount.operate.lifecycle import opening
 from surecount.operate.lifecycle.explaining import Request, explained
+from surecount.operate.lifecycle.unchecked import refuse_unchecked
 
 _LISTED = 100
+_NAMED_DIFFERENCES = 20
 _LONGEST_DETAIL = 120
 _Answer = Mapping[str, Any]
 
@@ -84,6 +86,7 @@ def explain(
         print_note(note)
     if not is_right:
         raise typer.Exit(1)
+    refuse_unchecked(answer.get("unchecked", ()))
 
 
 def _ask(file: Path, request: Request, directory: Path, flink: str | None) -> _Answer:
@@ -167,10 +170,12 @@ def _print_totals(answer: _Answer, *, to_error: bool, is_right: bool) -> None:
     lines |= {"open": ", ".join(_figures(answer["open"]))} if answer["open"]["count"] else {}
     for name, text in lines.items():
         console.print(f"{name + ':':9}{text}", soft_wrap=True)
-    for one in answer["differences"]:
+    for one in answer["differences"][:_NAMED_DIFFERENCES]:
         figures = f"{one['figure']} is {_text(one['written'])}, its records give {_text(one['listed'])}"
         start = local_time(one["start"], answer["zone"])
         console.print(f"{_text(one['key'])} at {start}: {figures}", style="red", soft_wrap=True)
+    if (more := len(answer["differences"]) - _NAMED_DIFFERENCES) > 0:
+        console.print(f"… and {more:,} more; --json lists them", style="red")
     style = "bold red" if not is_right else "green" if answer["verdict"] == "adds_up" else "yellow"
     console.print(answer["summary"], style=style, soft_wrap=True)
     rest = "" if read["everything"] else "; far later duplicates and filtered records need --read-all"

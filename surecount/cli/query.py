@@ -47,7 +47,10 @@ def query(
     order: Annotated[
         str | None, typer.Option(metavar="COLUMN", help="Sort by start, count, a sum or max.FIELD; - is descending.")
     ] = None,
-    limit: Annotated[int | None, typer.Option(help="Show up to this many rows; default: 100, with --csv all.")] = None,
+    limit: Annotated[
+        int | None,
+        typer.Option(help="Show up to this many rows; default: 100, with --json or --csv all."),
+    ] = None,
     after: Annotated[
         str | None, typer.Option(metavar="POSITION", help="Continue after the page that ended at this position.")
     ] = None,
@@ -99,7 +102,7 @@ def query(
         "limit": 100 if limit is None else limit, "after": after, "zone": zone,
         "with_open": with_open, "at_least": at_least or (),
     }  # fmt: skip
-    is_whole = all_rows or (as_csv and limit is None)
+    is_whole = all_rows or (limit is None and (as_json or as_csv or adjustments))
     if period is not None:
         from surecount.answers.view.periods import Periods
         from surecount.cli.period_query import print_answer  # other questions need no Kafka

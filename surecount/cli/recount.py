@@ -72,7 +72,18 @@ def recount(
     """
     loaded = opening.load(pipeline, directory, flink)
     timeout_s = parsed_option("--timeout", config.parse_duration, timeout) / 1000
-    options = Options(since, until, reason, aggregate or (), zone, dry_run, trust_timestamps, parallelism, timeout_s)
+    options = Options(
+        since,
+        until,
+        reason,
+        aggregate or (),
+        zone,
+        dry_run,
+        trust_timestamps,
+        parallelism,
+        timeout_s,
+        lists_all=as_json,
+    )
     recounting.check_options(loaded, options)
     if as_json and not (yes or dry_run):
         raise SurecountError("--json cannot ask for confirmation", _ADD_YES)

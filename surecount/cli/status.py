@@ -16,10 +16,11 @@ from surecount.cli.notes import print_note
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY, Stack
 from surecount.cluster.local.status import StackStatus
+from surecount.errors import UNCHECKED, SurecountError
 from surecount.operate.doctor import health, lost_state
 from surecount.operate.doctor.ask_kafka import or_unknown
 from surecount.operate.doctor.facts import Broken, Unknown
-from surecount.operate.doctor.findings import Finding
+from surecount.operate.doctor.findings import ALARMS, alarming, needs_all, unchecked
 from surecount.operate.doctor.formatting import rough_duration
 from surecount.operate.doctor.health import JobHealth, ViewHealth
 from surecount.operate.doctor.hiccups import confirmed
@@ -34,6 +35,9 @@ def status(
     as_json: AsJson = False,
     show_all: Annotated[bool, typer.Option("--all", help="List ended jobs, too.")] = False,
     flink: FlinkUrl = None,
+    accept: Annotated[
+        list[str] | None, typer.Option(metavar=UNCHECKED, help="Accept checks that lack a right or a login.")
+    ] = None,
 ) -> None:
     """Show the health of processes, jobs and views; exit 1 on a problem.
 
@@ -42,14 +46,16 @@ def status(
     So has one that was cancelled before it had committed its last checkpoint.
     Failed or overdue checkpoints are problems, and so are commits that an earlier release has lost. So are a recreated
     topic, a watermark that stands still or is in the future, and a sudden rise of rejects, duplicates or late records.
-    A view has a problem if none of its databases is current. A check that an error keeps from looking is a problem.
+    A view has a problem if none of its databases is current. A check that cannot look is a problem.
     So are outputs without a run ledger, markers or adjustments without a journal, and a broker that is not in sync.
     With --flink, JobManagers and jobs are checked, but no processes or views.
     """
-    stack = Stack(directory)
-    found, jobs = _remote(Flink(flink)) if flink else _local(stack)
-    views, blind = _views(stack) if found.ok and not flink else ([], [])
-    lost = _lost_state(stack, flink or found.flink_url, is_local=not flink) if found.ok else []
+    if unknown := [code for code in accept or () if code != UNCHECKED]:
+        raise SurecountError(f"--accept {unknown[0]}: no such code", f"status accepts {UNCHECKED} only")
+    stack, is_strict = Stack(directory), needs_all(accept or ())
+    found, jobs = _remote(Flink(flink), is_strict) if flink else _local(stack, is_strict)
+    views, blind = _views(stack, is_strict) if found.ok and not flink else ([], [])
+    lost = _lost_state(stack, flink or found.flink_url, is_strict, is_local=not flink) if found.ok else []
     checked: list[JobHealth | ViewHealth] = [*jobs, *views]
     problems = [*found.problems, *(problem for one in checked for problem in one.problems), *blind, *lost]
     if as_json:
@@ -63,38 +69,40 @@ def status(
         raise typer.Exit(1)
 
 
-def _local(stack: Stack) -> tuple[StackStatus, list[JobHealth]]:
+def _local(stack: Stack, is_strict: bool) -> tuple[StackStatus, list[JobHealth]]:
     found = stack.status()
-    return found, health.of_jobs(Flink(found.flink_url)) if found.ok and found.flink_url else []
+    return found, health.of_jobs(Flink(found.flink_url), is_strict=is_strict) if found.ok and found.flink_url else []
 
 
-def _remote(flink: Flink) -> tuple[StackStatus, list[JobHealth]]:
-    problems, jobs = health.of_cluster(flink)
+def _remote(flink: Flink, is_strict: bool) -> tuple[StackStatus, list[JobHealth]]:
+    problems, jobs = health.of_cluster(flink, is_strict=is_strict)
     return StackStatus("", bool(jobs) or not problems, not problems, None, flink.url, None, (), tuple(problems)), jobs
 
 
-def _lost_state(stack: Stack, url: str | None, *, is_local: bool) -> list[str]:
+def _lost_state(stack: Stack, url: str | None, is_strict: bool, *, is_local: bool) -> list[str]:
     """The outputs without a run ledger, and the markers and adjustments without a journal. Prints what is unknown."""
     if not url:
         return []
     findings = or_unknown(lambda: lost_state.of_cluster(Flink(url), stack.kafka_as_admin if is_local else None))
     if isinstance(findings, Unknown):
-        findings = [Finding("unknown", f"run ledgers and journals were not checked: {findings.why}")]
+        findings = [unchecked(findings, "run ledgers and journals were not checked")]
+    if is_strict:
+        findings = [*map(alarming, findings)]
     for finding in findings:
-        if finding.state != "fail":
+        if finding.state not in ALARMS:
             print_note(finding.seen)
-    return [f"{finding.seen}\n  → {finding.mend}" for finding in findings if finding.state == "fail"]
+    return [f"{finding.seen}\n  → {finding.mend}" for finding in findings if finding.state in ALARMS]
 
 
-def _views(stack: Stack) -> tuple[list[ViewHealth], list[str]]:
-    """Check the views. Also returns a problem if an error prevents that."""
+def _views(stack: Stack, is_strict: bool) -> tuple[list[ViewHealth], list[str]]:
+    """Check the views. Also returns a problem if an error or a lacking right prevents that."""
     views = confirmed(
         lambda: or_unknown(lambda: health.of_views(stack.kafka_as_admin)), lambda views: isinstance(views, Broken)
     )
     if not isinstance(views, Unknown):
         return views, []
     message = f"views were not checked: {views.why}"
-    if isinstance(views, Broken):
+    if is_strict or isinstance(views, Broken):
         return [], [message]
     print_note(message)
     return [], []

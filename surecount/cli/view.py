@@ -25,16 +25,16 @@ from surecount.cli.notes import print_note
 from surecount.cli.page_health import Health
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.kafka.kept import keeping
-from surecount.cluster.local.stack import DEFAULT_DIRECTORY, Stack
+from surecount.cluster.local.stack import DEFAULT_DIRECTORY
 from surecount.engine.fields.times import to_rfc3339
-from surecount.errors import DeniedError, SurecountError
-from surecount.history.cuts.checkpointed_output import left_unwritten
+from surecount.errors import UNCHECKED, SurecountError
 from surecount.history.evidence.input import failed_jobs
 from surecount.history.generations import SwitchWatch
 from surecount.history.journal.generations import OtherGenerationError
 from surecount.model.config import Pipeline
 from surecount.operate.lifecycle import opening
 from surecount.operate.lifecycle.clusters import find_cluster, flink_url
+from surecount.operate.lifecycle.unchecked import unwritten_output
 
 _GONE = "records_gone"
 _MOST_CONNECTIONS = 64
@@ -53,7 +53,7 @@ def view(
     ] = False,
     accept: Annotated[
         list[str] | None,
-        typer.Option(metavar=_GONE, help="With --rebuild: lose results that Kafka has deleted."),
+        typer.Option(metavar="CODE", help=f"With --rebuild: {_GONE}, to lose results. With --once: {UNCHECKED}."),
     ] = None,
     audits: Annotated[
         Path | None,
@@ -69,8 +69,10 @@ def view(
     or of --flink.
     """
     loaded = places.located(opening.load(pipeline, directory, flink), pipeline, above=False)
-    if unknown := [code for code in accept or () if code != _GONE]:
-        raise SurecountError(f"--accept {unknown[0]}: no such code", f"a rebuild accepts {_GONE} only")
+    if unknown := [code for code in accept or () if code != (UNCHECKED if once and not again else _GONE)]:
+        raise SurecountError(
+            f"--accept {unknown[0]}: no such code", f"a rebuild accepts {_GONE} only, and --once {UNCHECKED}"
+        )
     for path in places.sqlite_files(loaded):
         if not path.is_absolute() and not pipeline.resolve().is_relative_to(Path.cwd()):
             hint = f"for other folders, move it beside {pipeline.name}, or write an absolute path in view.store"
@@ -87,7 +89,8 @@ def view(
     if once:
         present = followed(loaded, directory, flink)
         note_losses(present)
-        _fill_once(present, members(present, tell), _left_unwritten(directory, flink, present))
+        unwritten = unwritten_output(present, directory, flink, accept or (), print_note)
+        _fill_once(present, members(present, tell), unwritten)
         return
     with ending_within(_END_S), keeping():
         for present in each_generation(loaded, directory, flink):
@@ -110,30 +113,6 @@ def _note_losses(directory: Path, flink: str | None, tell: Callable[[str], objec
     """Note the records that a failed job has missed in Kafka. If no audit runs, nothing else may learn of them."""
     with suppress(SurecountError):  # there is no cluster
         failed_jobs.note(pipeline, Flink(flink_url(directory, flink)), tell)
-
-
-def _left_unwritten(directory: Path, flink: str | None, pipeline: Pipeline) -> SurecountError | None:
-    """Until Kafka aborts the transactions that an ended job has left open, only its checkpoint tells of them.
-
-    Returns the error if there are some, or if an error prevents the question. A view needs no Flink and no right to
-    transactions, so the lack of either is only a note.
-    """
-    try:
-        return left_unwritten(pipeline, pipeline.aggregate_job, Flink(flink_url(directory, flink)))
-    except SurecountError as error:
-        unknown = f"whether {pipeline.aggregate_job.name} has committed all output is unknown"
-        if flink is None and not _runs_flink(Stack(directory)):
-            print_note(f"without --flink, {unknown}")
-        elif isinstance(error, DeniedError):
-            print_note(f"{unknown}: {error.message}")
-        else:
-            return error.saying(f"the view has the committed results, but {unknown}: {error.message}")
-    return None
-
-
-def _runs_flink(stack: Stack) -> bool:
-    status = stack.status()
-    return status.running and status.flink_url is not None
 
 
 def _wait_for_switch(filling: Filling, note_losses: Callable[[Pipeline], None]) -> None:
@@ -159,7 +138,7 @@ def _fill_once(pipeline: Pipeline, stores: Sequence[Member], unwritten: Surecoun
     lacking = []
     for member in stores:
         with err.status(f"filling {member.database}"):
-            missing = fill_once(pipeline, member.database)
+            missing = fill_once(pipeline, member.database, is_doubted=unwritten is not None)
         if lost := sum(one.lost for one in missing):
             reason = next(one.reason for one in missing if one.lost)
             lacking.append(f"{member.database} lacks {plural(lost, 'records')}; the first: {reason}")

@@ -4,12 +4,14 @@ import json
 
 import pytest
 
+from surecount import Client, SurecountError
 from surecount.cluster.flink import snapshots
 from surecount.cluster.local.layout import Layout
 from surecount.cluster.local.stack import Stack
 from surecount.cluster.local.status import read_status
 from surecount.history.cuts.aborted_results import aborted_results
 from surecount.operate.doctor import health
+from tests.simulation import commands
 from tests.simulation.flink import programs
 from tests.simulation.histories.rules import DAY, HOUR, MINUTE, ms_of
 from tests.simulation.meter import JANUARY
@@ -131,13 +133,14 @@ def test_the_view_is_not_complete_while_results_wait(simulate):
     owner.lose_half_of_january("restarting")
 
     assert WAITING in owner.refusal("view", "--once")
-    assert owner.ask("query", "monthly")["as_of"]["complete_until"] < "2025-02-01"
+    as_of = owner.ask("query", "monthly")["as_of"]
+    assert as_of["complete_until"] < "2025-02-01" and as_of["watermark"] < "2025-02-01"
 
     owner.continue_jobs()
     owner.command("view", "--once")
     answer = owner.ask("query", "monthly")
     assert len(answer["rows"]) == len(CUSTOMERS) + 1
-    assert answer["as_of"]["complete_until"] > "2025-02-01"
+    assert answer["as_of"]["complete_until"] > "2025-02-01" and answer["as_of"]["watermark"] > "2025-02-01"
 
 
 @pytest.mark.parametrize("outage_ms", [0, 20 * MINUTE], ids=["open", "aborted"])
@@ -148,29 +151,42 @@ def test_nothing_is_green_after_a_cancel_between_two_commits(simulate, outage_ms
     assert len(owner.january()) < len(CUSTOMERS)
 
     assert WAITING in owner.refusal("view", "--once")
+    half = owner.ask("query", "monthly")
+    assert half["rows"] or not outage_ms  # an open transaction may hide the committed ones
+    assert all(half["as_of"]["watermark"] < row["end"] for row in half["rows"])
+    with pytest.raises(SurecountError, match=WAITING):
+        Client(owner.run.file, directory=owner.run.stack.directory).update_view()
     [job, *_] = health.of_jobs(owner.run.flink)
     assert WAITING in job.problems[0]
 
     owner.continue_jobs()
     owner.command("view", "--once")
+    assert owner.ask("query", "monthly")["as_of"]["watermark"] > "2025-02-01"
     assert not any(job.problems for job in health.of_jobs(owner.run.flink))
 
 
 @pytest.mark.parametrize(
-    ("error", "status_code", "view_code"),
-    [("TimeoutException", 1, 2), ("TransactionalIdAuthorizationException", 0, 0)],
-    ids=["an error is an alarm", "a lacking right is a note"],
+    ("error", "may_be_accepted"),
+    [("TimeoutException", False), ("TransactionalIdAuthorizationException", True)],
+    ids=["an error", "a lacking right"],
 )
-def test_kafka_does_not_tell_of_a_cancelled_jobs_transactions(simulate, monkeypatch, error, status_code, view_code):
+def test_kafka_does_not_tell_of_a_cancelled_jobs_transactions(simulate, monkeypatch, error, may_be_accepted):
     owner = Outage(simulate)
     owner.cancel_between_two_commits()
     monkeypatch.setattr(programs, "_transactions", lambda *_: {"error": error})
 
-    for done, code in ((owner.status(), status_code), (owner.run.attempt("view", "--once"), view_code)):
+    for done, code in ((owner.status(), 1), (owner.run.attempt("view", "--once"), 2)):
         said = " ".join((done.out + done.err).split())
         assert done.code == code, said
         assert UNKNOWN in said and error in said
-        assert code == 0 or "is complete" not in said
+        assert "is complete" not in said
+    client = Client(owner.run.file, directory=owner.run.stack.directory)
+    assert UNKNOWN in client.status().problems[0]
+
+    accept = ("--accept", "unchecked")
+    assert (commands.run(owner.world, owner.cluster, "status", *accept).code == 0) == may_be_accepted
+    assert (owner.run.attempt("view", "--once", *accept).code == 0) == may_be_accepted
+    assert (not client.status(accept=["unchecked"]).problems) == may_be_accepted
 
 
 def test_a_view_needs_no_flink_but_one_that_is_named_must_answer(simulate, tmp_path):
@@ -179,10 +195,17 @@ def test_a_view_needs_no_flink_but_one_that_is_named_must_answer(simulate, tmp_p
     assert silent.code == 2 and UNKNOWN in silent.err
     assert owner.ask("query", "monthly")["as_of"]["complete_until"] > "2025-01-01"
 
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(Stack, "status", lambda stack: read_status(Layout(stack.directory)))
-        without = owner.run.attempt("view", "--once", "--dir", tmp_path / "no stack")
-    assert without.code == 0 and UNKNOWN in without.err
+    def without_flink():
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr(Stack, "status", lambda stack: read_status(Layout(stack.directory)))
+            return owner.run.attempt("view", "--once", "--dir", tmp_path / "no stack")
+
+    healthy = without_flink()
+    assert healthy.code == 0 and "is complete" in healthy.out
+
+    owner.cancel_between_two_commits()
+    half = without_flink()
+    assert half.code == 2 and UNKNOWN in half.err and "is complete" not in half.out
 
 
 def test_the_continuous_audit_waits_for_aborted_results(simulate):

@@ -29,7 +29,6 @@ from surecount.model.config import Pipeline
 from surecount.model.registry.schemas import HEADER
 from surecount.model.spec import MAX_EVENT_TIME_MS, Field
 
-_NAMED = 20
 _WIRE_HEAD = 5
 _BOOLEANS = {"true": True, "false": False}
 
@@ -156,7 +155,7 @@ def describe(
         "differences": [
             {"key": dict(zip(names, key, strict=False)), "start": _time(start)}
             | {"figure": figure, "written": written, "listed": listed}
-            for (key, start), figure, written, listed in found.differences[:_NAMED]
+            for (key, start), figure, written, listed in found.differences
         ],
         "deleted": [
             {"topic": gap.topic, "partition": gap.partition, "before": gap.end}

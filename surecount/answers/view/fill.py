@@ -90,7 +90,9 @@ class Session:
     Raises UnavailableError, FencedError, or SurecountError from Kafka; then begin another one.
     """
 
-    def __init__(self, pipeline: Pipeline, database: Database, *, is_spare: bool = False) -> None:
+    def __init__(
+        self, pipeline: Pipeline, database: Database, *, is_spare: bool = False, is_doubted: bool = False
+    ) -> None:
         self._pipeline = pipeline
         self._topics = list(pipeline.topics.all)
         self.renewal = Renewal(pipeline.kafka)
@@ -104,7 +106,9 @@ class Session:
         self._assigned: list[TopicPartition] | None = None
         self._committed: tuple[int | None, dict[TopicPartition, int]] = (0, {})
         self._ends = CommittedEnds(self._admin, pipeline.checkpoint.interval)
-        self.waiting = WaitingResults(pipeline)
+        self.waiting = WaitingResults(pipeline, is_doubted=is_doubted)
+        self._closed: dict[TopicPartition, str] = {}
+        """The latest end of a window in each partition. Positions have an earlier one while results wait."""
         self._has_begun = False
         """Running totals wait for this: the store has to know which results Kafka has deleted."""
         self._looks = Looks()
@@ -302,7 +306,7 @@ class Session:
         for topic_partition, position in self.positions.items():
             next_offset = max(position.next_offset, batch.ends.get(topic_partition, 0))
             is_complete = topic_partition in committed and next_offset >= committed[topic_partition]
-            closed_until = max(position.closed_until or "", batch.closed.get(topic_partition, ""))
+            closed_until = self._closed_until(topic_partition, batch)
             changed = replace(
                 position, next_offset=next_offset, closed_until=closed_until or None,
                 complete_ms=at_ms if is_complete and at_ms is not None else position.complete_ms,
@@ -315,6 +319,16 @@ class Session:
             if batch.missing:
                 self.missing = self.store.missing()
         return bool(now)
+
+    def _closed_until(self, partition: TopicPartition, batch: Batch) -> str:
+        """Up to when a partition shows that windows are closed. One that may lack results does not count as closed."""
+        known = self.positions[partition].closed_until or ""
+        closed = max(known, self._closed.get(partition, ""), batch.closed.get(partition, ""))
+        if self.waiting.first_end is None:
+            self._closed.pop(partition, None)
+            return closed
+        self._closed[partition] = closed
+        return min(closed, format_ms(self.waiting.first_end - 1))
 
     def _expire(self) -> None:
         """Delete old windows, once a minute, or at once if there are more."""
@@ -426,10 +440,13 @@ def fill(
             clock.wait(ended, _LOGIN_RETRY_S)
 
 
-def fill_once(pipeline: Pipeline, database: Database) -> list[Missing]:
-    """Fill a database up to the present results. Other views may do a part of the work. Returns what it lacks."""
+def fill_once(pipeline: Pipeline, database: Database, *, is_doubted: bool = False) -> list[Missing]:
+    """Fill a database up to the present results. Other views may do a part of the work. Returns what it lacks.
+
+    If the job's output ``is_doubted``, no window with uncommitted results counts as closed.
+    """
     while True:
-        with suppress(FencedError), Session(pipeline, database) as session:
+        with suppress(FencedError), Session(pipeline, database, is_doubted=is_doubted) as session:
             while not session.is_complete:
                 session.step()
                 session.waiting.check()

@@ -58,7 +58,8 @@ class AsOf:
     - ``complete_until``: all that was committed in Kafka by this time; None while the database is filled at first.
       It does not tell how far the job has read its input.
     - ``age_s``: how long ago that was, by the database's clock.
-    - ``watermark``: the latest end of a window: the event time up to which the job has closed windows.
+    - ``watermark``: the event time up to which the job has closed windows. While some results of a window wait to be
+      committed, it is before that window's end, although the other rows are listed.
     - ``kept_since``: windows that ended by this time are deleted, because of ``view.keep``.
     - ``positions``: the next offset of each partition, such as ``{"shop.results-0": 7}``.
     - ``missing``: number of offsets that the database does not have, and will not get.

@@ -2,20 +2,28 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+
 from surecount._util import clock
 from surecount.cluster.kafka.reader import DeletedError, NoAnswerError
-from surecount.history.cuts.aborted_results import WaitingOutputError, aborted_results
+from surecount.history.cuts.aborted_results import WaitingOutputError, aborted_results, first_waiting_end
 from surecount.model.config import Pipeline
 
 _AGAIN_S = 2.0
+_SEARCH_AGAIN_S = 30.0
 _RESTORE_S = 10.0
 
 
 class WaitingResults:
     """Asks Kafka at the first look, and after a transaction was open for too long: only such a one times out."""
 
-    def __init__(self, pipeline: Pipeline) -> None:
+    def __init__(self, pipeline: Pipeline, *, is_doubted: bool = False) -> None:
+        """If the job's output ``is_doubted``, an open transaction counts as overdue at once."""
         self._pipeline = pipeline
+        self._is_doubted = is_doubted
+        self.first_end: int | None = None
+        """The earliest end of a window that may lack results, in ms since 1970. None if no results wait."""
+        self._searched_s = float("-inf")
         self._is_suspected = True
         self._problem = ""
         self._asked_s = self._found_s = float("-inf")
@@ -32,6 +40,11 @@ class WaitingResults:
             except (NoAnswerError, DeletedError):
                 return True  # it is unknown, and the next look asks again
             self._is_suspected = bool(self._problem)
+        if not (is_overdue or self._is_doubted or self._problem):
+            self.first_end, self._searched_s = None, float("-inf")
+        elif now_s - self._searched_s > _SEARCH_AGAIN_S:
+            with suppress(NoAnswerError, DeletedError):  # the next look asks again
+                self.first_end, self._searched_s = first_waiting_end(self._pipeline), now_s
         return bool(self._problem)
 
     def check(self) -> None:

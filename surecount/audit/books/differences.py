@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Mapping, Sequence
+import sys
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from contextvars import ContextVar
 from dataclasses import asdict, dataclass
 from typing import Any, Literal
 
@@ -56,7 +59,23 @@ Sums = Mapping[str, Any]
 """Sum by field, as outputs have it: an int, a decimal's text, or a float."""
 
 NAMED = 20
-"""How many differences of a kind are listed. All are counted."""
+"""How many differences of a kind are listed, unless all are asked for. All are counted."""
+_most_named = ContextVar("most_named", default=NAMED)
+
+
+def most_named() -> int:
+    """How many differences of a kind are listed now."""
+    return _most_named.get()
+
+
+@contextmanager
+def naming_all() -> Iterator[None]:
+    """Let the audits in a block list all differences. Their memory then grows with that number."""
+    token = _most_named.set(sys.maxsize)
+    try:
+        yield
+    finally:
+        _most_named.reset(token)
 
 
 @dataclass(frozen=True)
@@ -148,11 +167,11 @@ class Differences:
         """Add a difference."""
         self.count += 1
         named = self._named.setdefault(difference.kind, [])
-        if len(named) < NAMED:
+        if len(named) < most_named():
             named.append(difference)
 
     def add_all(self, positions: Sequence[int], difference: Callable[[int], Difference]) -> None:
         """Add a difference of one kind for each position. ``difference`` is only called for those that are listed."""
-        for position in positions[:NAMED]:
+        for position in positions[: most_named()]:
             self.add(difference(position))
-        self.count += len(positions[NAMED:])
+        self.count += len(positions[most_named() :])

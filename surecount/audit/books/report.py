@@ -244,6 +244,7 @@ class Report:
     - ``copies``: the comparison of the records that share an id, if it was asked for
     - ``basis``: what the count rests on
     - ``running``: the running totals, if they were compared
+    - ``unchecked``: the notes on what could not be checked, because it does not answer or a right is lacking
     """
 
     pipeline: str
@@ -261,6 +262,7 @@ class Report:
     copies: CopyBooks | None = None
     basis: Basis | None = field(default=None, compare=False)
     running: RunningBooks | None = None
+    unchecked: tuple[str, ...] = ()
 
     @property
     def balanced(self) -> bool:
@@ -346,6 +348,7 @@ class Report:
             "views": [asdict(one) for one in self.views],
             **({"subtotals": asdict(self.basis)} if self.basis and self.basis.stored else {}),
             "notes": list(self.notes),
+            **({"unchecked": list(self.unchecked)} if self.unchecked else {}),
             "seconds": round(self.seconds, 3),
         }
 
@@ -379,7 +382,7 @@ class Report:
             "bold red"
             if not self.balanced
             else "yellow"
-            if self.unproven() or any(one.uncompared for one in self.views)
+            if self.unproven() or self.unchecked or any(one.uncompared for one in self.views)
             else "green"
         )
         if console.is_terminal:
@@ -412,4 +415,5 @@ def joined(reports: Sequence[Report], more: Sequence[Difference] = (), notes: Se
         copies=next((report.copies for report in reports if report.copies), None),
         basis=next((report.basis for report in reports if report.basis), None),
         running=next((report.running for report in reports if report.running), None),
+        unchecked=tuple(note for report in reports for note in report.unchecked),
     )

@@ -4,14 +4,17 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from typing import Any
 
 import numpy as np
+from confluent_kafka import Message
 
 from surecount._util.wording import plural
 from surecount.audit.books.differences import Amount, Difference, Differences
 from surecount.audit.books.report import Books, Span
 from surecount.audit.count.output_columns import Outputs
+from surecount.audit.count.range_accounts import RangeAccounts
 from surecount.audit.count.residual_table import Account, Total, Verdict
 from surecount.audit.measures import measures_of
 from surecount.audit.outputs.offsets.version_plans import Plans
@@ -34,7 +37,8 @@ class Accounts:
 
     ``sources`` are the ranges of input offsets. Records up to ``rejects_deleted`` (ms since 1970) may have lost their
     rejects. A ``sign`` of -1 takes back records that the job has failed on. With a ``scope``, only its windows are
-    booked, and the first records of the ``skipped`` partitions are not read.
+    booked, and the first records of the ``skipped`` partitions are not read. With ``of_range``, the same holds for
+    the records that are in no window.
     """
 
     def __init__(
@@ -45,7 +49,9 @@ class Accounts:
         put_right: Sequence[PutRight] = (),
         scope: Scope | None = None,
         skipped: frozenset[TopicPartition] = frozenset(),
+        of_range: RangeAccounts | None = None,
     ) -> None:
+        self.of_range = of_range
         self._put_right, self._scope, self._skipped = put_right, scope, skipped
         self.replaced: Counter[str] = Counter()
         """The number of faults in outputs that each recount has replaced."""
@@ -82,6 +88,8 @@ class Accounts:
         self.forgotten += subtotal.forgotten
         for reject, timestamp_ms in subtotal.rejects:
             self.expect_reject(reject, subtotal.version, timestamp_ms)
+        if self.of_range is not None:
+            self.of_range.take(subtotal.version, subtotal.timeline)
 
     def accept(self, index: int, rows: Rows, filtered: int, more_events: int, sign: int) -> None:
         """Add what counts in an aggregate, how much it filters, and how many events a transform has added."""
@@ -130,12 +138,16 @@ class Accounts:
         else:
             self.reasons -= Counter([verdict])
 
-    def find_reject(self, reject: Reject, version: int, timestamp_ms: int, *, is_forgotten: bool = False) -> None:
+    def find_reject(
+        self, message: Message, reject: Reject, version: int, timestamp_ms: int, *, is_forgotten: bool = False
+    ) -> None:
         """Add a record of the rejects topic. Version and Kafka timestamp are those of the rejected record."""
         is_before = reject.offset < self.begin.get(reject[:2], 0)
         if is_before and reject[:2] in self._skipped:
             return
         self._rejects["found"][version] += 1
+        if self.of_range is not None:
+            self.of_range.find_reject(message, version, timestamp_ms, is_before_cut=is_before or is_forgotten)
         if is_before or is_forgotten:
             self._rejects["before_cut"][version] += 1
         elif timestamp_ms <= self._rejects_deleted:
@@ -194,27 +206,35 @@ class Accounts:
             "before_cut": verdict.before_cut.total,
             "outputs_deleted": verdict.outputs_deleted.total,
         }
-        return Books(
+        of_windows = Books(
             aggregate=f"{plan.name} by {windows_of(plan)}" if self._plans.has_namesake(index) else plan.name,
-            filtered=self._filtered[index],
             filters=any(self._plans.by_version[version][0][1].filters for version in versions),
-            records_in=totals["accepted"].count
-            + self._filtered[index]
-            + rejects["expected"]
-            + duplicates
-            - self._more_events[index],
-            more_events=self._more_events[index],
+            records_in=totals["accepted"].count,
             results=totals["results"].count,
             corrections=totals["corrections"].count,
-            rejected=rejects["found"],
-            duplicates=duplicates,
+            rejected=0,
+            duplicates=0,
             open=totals["open"].count,
             open_windows=verdict.open.windows,
-            before_cut=totals["before_cut"].count + rejects["before_cut"],
-            outputs_deleted=totals["outputs_deleted"].count + rejects["missing"],
+            before_cut=totals["before_cut"].count,
+            outputs_deleted=totals["outputs_deleted"].count,
             before_cut_windows=_span(verdict.before_cut),
             outputs_deleted_windows=_span(verdict.outputs_deleted),
             sums={account: amount_of(plan, total).sums for account, total in totals.items()},
+        )
+        if self.of_range is not None:
+            are_even = rejects["found"] - rejects["before_cut"] == rejects["expected"] - rejects["missing"]
+            return self.of_range.books(index, of_windows, deleted_rejects=rejects["missing"], are_rejects_even=are_even)
+        uncounted = self._filtered[index] + rejects["expected"] + duplicates
+        return replace(
+            of_windows,
+            records_in=of_windows.records_in + uncounted - self._more_events[index],
+            more_events=self._more_events[index],
+            filtered=self._filtered[index],
+            rejected=rejects["found"],
+            duplicates=duplicates,
+            before_cut=of_windows.before_cut + rejects["before_cut"],
+            outputs_deleted=of_windows.outputs_deleted + rejects["missing"],
         )
 
 

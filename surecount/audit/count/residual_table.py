@@ -14,7 +14,7 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from surecount.audit.books.differences import Mismatch
+from surecount.audit.books.differences import Mismatch, most_named
 from surecount.audit.books.running_books import RunningBooks
 from surecount.audit.count.share import hashes
 from surecount.audit.measures import Columns, Measure, ints, measures_of
@@ -39,7 +39,6 @@ Offsets may be read between the two commits of a checkpoint. The next checkpoint
 """
 BUSY_CHECKPOINTS = 20
 """The same for a window that gets late records all the time. On a busy machine, a few cuts in a row may miss some."""
-NAMED = 20
 _START, _SEEN, _OUTPUTS = "start", "seen", "outputs"
 _SIDES = _EXPECTED, _FOUND = "expected", "found"
 _PARTS = 64
@@ -315,7 +314,7 @@ class ResidualTable:
         verdict.uneven = np.concatenate(
             [window_hashes(ints(batch[_START]), batch.select(self._keys[1:]).columns) for batch in rows.to_batches()]
         )
-        for at in pc.sort_indices(rows, [(name, "ascending") for name in self._keys])[:NAMED].to_pylist():
+        for at in pc.sort_indices(rows, [(name, "ascending") for name in self._keys])[: most_named()].to_pylist():
             row = rows.slice(at, 1)
             start, *key = (row[name][0].as_py() for name in self._keys)
             key = [value.decode() if isinstance(value, bytes) else value for value in key]

@@ -28,6 +28,7 @@ from surecount.audit.count.share import ALL, Selection
 from surecount.audit.count.state import JournalState, State
 from surecount.audit.count.verdicts import unproven_notes, window_differences
 from surecount.audit.count.watermark import KnownWatermark
+from surecount.audit.dedup.arrivals import take_out
 from surecount.audit.dedup.listed import Listed
 from surecount.audit.measures.value_sets import PARTS, ValueSets
 from surecount.audit.outputs.contents import header_ms, headers_of
@@ -104,6 +105,7 @@ class RunningCount:
         self.versions = versions or [ConfigVersion(pipeline)]
         self._state = replace(state or State(), tables={})
         self._share, self._accounts, self._left_out = share, accounts, left_out
+        self._range = accounts.of_range if accounts else None
         self._forget, self._keeps_all = forget, forget == "never"
         self._max_ahead_ms = pipeline.source.max_ahead
         self._ingest, self._topics = pipeline.ingest_job.name, pipeline.topics
@@ -255,7 +257,9 @@ class RunningCount:
         """Count input records."""
         clocks: dict[TopicPartition, int] = {}
         detail = Detail.NONE if self._proof is None else self._proof.detail
-        for counted in self.inputs.counted(runs, self._left_out, Detail.DIGESTS if self.collector else detail):
+        detail = Detail.DIGESTS if self.collector else detail
+        with_timeline = self.collector is not None or self._range is not None
+        for counted in self.inputs.counted(runs, self._left_out, detail, with_timeline=with_timeline):
             several, timestamps, judged, subtotal = counted
             self.take_subtotal(subtotal)
             if self._accounts:
@@ -272,8 +276,10 @@ class RunningCount:
         """Whether a stored count will do for its records.
 
         The first records that Kafka has kept tell what it may have deleted. And a reject for age is compared only while
-        the list of dropped records has its record.
+        the list of dropped records has its record. The books of a range need a timeline.
         """
+        if self._range is not None and stored.timeline is None:
+            return False
         finder = self._accounts.read_time_finder if self._accounts else None
         if finder is not None and any(map(finder.needs_more, finder.topic_partitions)):
             return False
@@ -311,19 +317,28 @@ class RunningCount:
             return reject is not None and reject == self.inputs.reject_of(message, reject.reason)
 
         chosen = [Run(run.topic_partition, [one for one in run.messages if is_given_up(run, one)]) for run in runs]
-        for version, several, messages, _, judged in self.inputs.judged([run for run in chosen if run.messages]):
+        for version, several, messages, timestamps, judged in self.inputs.judged(
+            [run for run in chosen if run.messages]
+        ):
             self._count(self.inputs.subtotal(version, several, judged), -1)
             if self._accounts:
                 self._accounts.sample(several, judged, version, -1)
+            failed: dict[int, str] = {}
             for row, message in enumerate(messages):
                 reject, verdict = given_up[record_id(message)], judged.rejected.get(row)
                 if verdict is not None and self.rejects.is_surplus(reject[:3]):
                     continue
                 self.rejects.accept(reject[:3])
+                failed[row] = reject.reason
                 if self._share.reports(reject[:3]):
                     self._given_up.append((reject.reason, where(message), verdict))
                 if self._accounts:
                     self._accounts.give_up(reject, version, verdict)
+            if self._range is not None:
+                self._range.take(version, self.inputs.timeline(version, several, timestamps, judged), -1)
+                for row, reason in failed.items():
+                    take_out(judged, [row], reason)
+                self._range.take(version, self.inputs.timeline(version, several, timestamps, judged))
 
     def _count(self, subtotal: Subtotal, sign: int) -> None:
         """Expect accepted records in outputs. With the ``sign`` -1, they are found, as the job has failed on them."""
@@ -404,7 +419,7 @@ class RunningCount:
             self.rejects.find(reject, timestamp_ms)
         if self._accounts:
             version = self.inputs.version_of(reject[:3])
-            self._accounts.find_reject(reject, version, timestamp_ms, is_forgotten=is_forgotten)
+            self._accounts.find_reject(message, reject, version, timestamp_ms, is_forgotten=is_forgotten)
         return timestamp_ms if is_kafka_time(timestamp_ms) else -1
 
     def _advance(self, runs: Sequence[Run], times: Ints, clocks: dict[TopicPartition, int]) -> None:

@@ -24,7 +24,6 @@ from surecount.audit.records.times import parse_rfc3339
 from surecount.audit.subtotals.subtotal import Rows
 from surecount.cluster.kafka import topics
 from surecount.cluster.kafka.reader import where
-from surecount.errors import DeniedError
 from surecount.history.log import KafkaLog, Offsets
 from surecount.history.partitions import between
 
@@ -46,17 +45,14 @@ class _Total(NamedTuple):
 
 
 def topic_to_prove(pipeline: Pipeline) -> tuple[str | None, list[str]]:
-    """The topic of running totals; or None, and a note if they cannot be proven. Raises SurecountError."""
+    """The topic of running totals; or None, and a note if there is none. Raises SurecountError, such as DeniedError."""
     if not pipeline.has_running:
         return None, []
     topic = pipeline.running_topic
-    try:
-        if topics.existing(pipeline.kafka, [topic]):
-            with closing(KafkaLog(pipeline.kafka)) as log:
-                log.sample(log.bounds(topics.offsets(pipeline.kafka, [topic])))  # raises without the right to read
-            return topic, []
-    except DeniedError as error:
-        return None, [f"running totals are not checked: {error.message}"]
+    if topics.existing(pipeline.kafka, [topic]):
+        with closing(KafkaLog(pipeline.kafka)) as log:
+            log.sample(log.bounds(topics.offsets(pipeline.kafka, [topic])))  # raises without the right to read
+        return topic, []
     return None, [f"running totals are not checked: there is no topic {topic}"]
 
 

@@ -17,10 +17,11 @@ import pyarrow as pa
 from surecount._util import clock
 from surecount._util.wording import agreeing, plural
 from surecount.audit.books.copy_books import CopyQuestion
-from surecount.audit.books.differences import NAMED, Differences
+from surecount.audit.books.differences import Differences, most_named
 from surecount.audit.books.report import Basis, Books, Report, joined
 from surecount.audit.count import running_totals
 from surecount.audit.count.accounts import Accounts
+from surecount.audit.count.range_accounts import RangeAccounts
 from surecount.audit.count.reading import OpenReader, Stored, read, read_given_up
 from surecount.audit.count.residual_table import Forget, Verdict, window_hashes
 from surecount.audit.count.running_count import Findings, RunningCount, identity
@@ -39,6 +40,7 @@ from surecount.audit.proofs.inline.proof import ListProof
 from surecount.audit.proofs.inline.screened import UnscreenedError
 from surecount.audit.records.plans import AggregatePlan
 from surecount.audit.records.wide_ints import Ints, Mask
+from surecount.audit.subtotals.count import own_times_of
 from surecount.audit.subtotals.store import Subtotals
 from surecount.cluster.kafka.partition import TopicPartition
 from surecount.cluster.kafka.ranges import Ranges
@@ -97,7 +99,10 @@ class _Focus:
 
 
 class WholeCount:
-    """Counts one pipeline's aggregate job. With a ``scope``, only its windows. Tests pass ``open_reader``."""
+    """Counts one pipeline's aggregate job. With a ``scope``, only its windows. Tests pass ``open_reader``.
+
+    With ``books_of_scope``, the books also leave out the rejected, filtered and duplicate records of other times.
+    """
 
     def __init__(
         self,
@@ -112,7 +117,9 @@ class WholeCount:
         copies: CopyQuestion | None = None,
         subtotals: Subtotals | None = None,
         prepare: Prepare = lambda _cut, _earlier: None,
+        books_of_scope: bool = False,
     ) -> None:
+        self.books_of_scope = books_of_scope
         self._prepare = prepare
         self._copies = copies
         self.subtotals = subtotals
@@ -140,7 +147,7 @@ class WholeCount:
         A fault that a recount has ``put_right`` is a note. It stays in the books, where the adjustments make up for it.
         """
         if self._listed is None:
-            return self._report(cut, bounded, put_right, self._prepare(cut, NO_REACH))
+            return self._report(cut, bounded, put_right, self._prepare(cut, NO_REACH), self._range_accounts())
         with suppress(UnscreenedError):
             return self._with_ids(self._listed, cut, bounded, put_right, may_screen=True)
         return self._with_ids(self._listed, cut, bounded, put_right, may_screen=False)
@@ -157,9 +164,19 @@ class WholeCount:
             if stored is not None and not may_screen:
                 stored = stored._replace(screened=None)
             proof.screened = stored.screened if stored else None
-            of_windows = self._report(cut, bounded, put_right, stored, proof)
+            of_range = self._range_accounts()
+            of_windows = self._report(cut, bounded, put_right, stored, of_range, proof)
             since_ms = self.scope.begin if self.scope and cut.skipped else NEVER
-            return joined([proof.report(self.reach.input, since_ms, self._timeout_s), of_windows])
+            of_ids = proof.report(self.reach.input, since_ms, self._timeout_s)
+            if of_range is not None and of_ids.ingest is not None and of_ids.ingest.balanced:
+                of_ids = replace(of_ids, ingest=of_range.flows(of_ids.ingest))
+            return joined([of_ids, of_windows])
+
+    def _range_accounts(self) -> RangeAccounts | None:
+        if self.scope is None or not self.books_of_scope:
+            return None
+        newest = self._versions[-1] if self._versions else ConfigVersion(self._pipeline)
+        return RangeAccounts(self._plans, self.scope, own_times_of(newest))
 
     def _report(
         self,
@@ -167,13 +184,14 @@ class WholeCount:
         bounded: bool,
         put_right: Sequence[PutRight],
         stored: Stored | None,
+        of_range: RangeAccounts | None,
         proof: ListProof | None = None,
     ) -> Report:
         began = clock.monotonic()
         topics, since = self._pipeline.topics, first_appended(cut, self._open_reader)
         outputs_since = max(since.get(topic, NEVER) for topic in (topics.results, topics.corrections))
         rejects_deleted = self._evidence.latest(since.get(topics.rejects, NEVER))
-        accounts = Accounts(self._plans, cut.sources, rejects_deleted, put_right, self.scope, cut.skipped)
+        accounts = Accounts(self._plans, cut.sources, rejects_deleted, put_right, self.scope, cut.skipped, of_range)
         asked = self.scope
         in_scope = _Focus(None, only=(lambda _, starts: asked.has(starts)) if asked else None)
         first = self._read(cut, in_scope, accounts, state=self._state(put_right), proof=proof, stored=stored)
@@ -228,7 +246,7 @@ class WholeCount:
                     confirmed.append(later)
                     accounts.replaced[entry] += max(0, number - later.count)
         for one in confirmed:
-            differences, count = [*one.differences[:NAMED], *differences], count + one.count
+            differences, count = [*one.differences[: most_named()], *differences], count + one.count
         notes += [
             *self._unaccounted_notes(cut, books),
             *found.notes,
@@ -244,7 +262,7 @@ class WholeCount:
             books=books,
             differences=tuple(differences),
             difference_count=count,
-            rejected_by_reason=dict(sorted(accounts.reasons.items())),
+            rejected_by_reason=dict(sorted((+(of_range or accounts).reasons).items())),
             notes=(*cut.notes, *notes),
             seconds=seconds,
             basis=basis,

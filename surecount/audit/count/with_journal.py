@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from surecount.audit.books.differences import Sums
 from surecount.audit.books.report import Books, Report
@@ -50,12 +50,17 @@ def with_journal(
         proof = proving(count.reach)
     except DeletedError:  # during the proof, so the reach is out of date
         proof = proving()
-    whole = amended(report, proof, count.plans)
+
+    def with_entries(of_job: Report) -> Report:
+        whole = amended(of_job, proof, count.plans)
+        return replace(whole, books=tuple(map(_with_arrivals, whole.books))) if count.books_of_scope else whole
+
+    whole = with_entries(report)
     if not proof.put_right or whole.balanced:
         return whole
 
     def again(cut: Cut) -> Report:
-        return amended(count.report(cut, bounded=bounded, put_right=proof.put_right), proof, count.plans)
+        return with_entries(count.report(cut, bounded=bounded, put_right=proof.put_right))
 
     return at_a_cut(again)
 
@@ -89,6 +94,13 @@ def _moved(books: Books, plan: AggregatePlan, moves: Counter[str], adjusted: Tal
     sums = {"corrections": _plus(plan, books.sums["corrections"], adjusted), "adjusted": _plus(plan, {}, adjusted)}
     corrections = books.corrections + adjusted.count
     return replace(books, **moved, corrections=corrections, adjusted=adjusted.count, sums={**books.sums, **sums})
+
+
+def _with_arrivals(books: Books) -> Books:
+    """Add the records that a recount has taken from the accounts of another time, as it has read their event time."""
+    lacking = {account: max(0, -getattr(books, account)) for account in ("rejected", "filtered", "duplicates")}
+    filled: dict[str, Any] = {account: getattr(books, account) + number for account, number in lacking.items()}
+    return replace(books, records_in=books.records_in + sum(lacking.values()), **filled)
 
 
 def _plus(plan: AggregatePlan, sums: Sums, adjusted: Tally) -> Sums:

@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from itertools import compress
 from typing import Any
@@ -22,7 +22,7 @@ from surecount.audit.outputs.offsets.beginnings import NOTHING_DELETED, Deleted
 from surecount.audit.outputs.offsets.matching import U64, Positions, are_repeated
 from surecount.audit.outputs.offsets.origins import Origins, PathwayPartitions
 from surecount.audit.records.judged import Judged
-from surecount.audit.records.wide_ints import Mask
+from surecount.audit.records.wide_ints import Ints, Mask
 from surecount.audit.scratch.spill import Rows, rows_of
 from surecount.model.config import format_duration
 from surecount.model.spec import FOREVER, NEVER, Field
@@ -106,6 +106,20 @@ class PathwayAccounts:
         return IngestBooks(flows, is_inline)
 
 
+class TimedAccounts:
+    """Counts the records of a range. ``has`` tells for each of some times, in ms, whether it belongs to the range."""
+
+    def __init__(self, pathway_partitions: PathwayPartitions, has: Callable[[Ints], Mask]) -> None:
+        self.has = has
+        self.accounts = PathwayAccounts(pathway_partitions)
+        self.reasons: Counter[str] = Counter()
+        """Those of its rejected records."""
+
+    def add(self, account: str, origins: Origins, times: Ints) -> None:
+        """Add those of some records to an account whose times belong to the range."""
+        self.accounts.add(account, origins[self.has(times)])
+
+
 @dataclass
 class EventJudge:
     """Judges events, and counts their records by pathway.
@@ -115,6 +129,7 @@ class EventJudge:
     - ``void``: the ids that need no clean record
     - ``counted_again``: clean records whose event was in clean, and which came beyond the horizon or were replayed
     - ``is_inline``: there is no clean topic, so differences speak of kept records
+    - ``of_range``: also gets the records
     """
 
     accounts: PathwayAccounts
@@ -129,6 +144,7 @@ class EventJudge:
     counted_again: int = 0
     is_inline: bool = False
     near_rule: NearRule = NO_NEAR_RULE
+    of_range: TimedAccounts | None = None
 
     def notes(self) -> list[str]:
         """Tell of the events that count again."""
@@ -154,7 +170,7 @@ class EventJudge:
         may_be_deleted = times <= max(self.deleted.clean, self.deleted.rejects)
         is_void = (~may_be_deleted | (found == DUPLICATES)) & np.isin(events["id"], self.void)
         is_missing = is_first & needs_clean & ~is_void & (times >= self.since_ms)
-        self.accounts.add("outputs_deleted", events["origin"][is_missing & may_be_deleted])
+        self._book("outputs_deleted", events, is_missing & may_be_deleted)
         detail = f"is not {'kept' if self.is_inline else 'in clean'}, nor is another record of its event"
         self._report("clean_missing", events, is_missing & ~may_be_deleted, detail)
 
@@ -162,10 +178,15 @@ class EventJudge:
         self._judge_repeated(events, ids, again - 1, again)
 
         is_duplicate = needs_clean & ~is_missing
-        self.accounts.add("duplicates", events["origin"][is_duplicate])
+        self._book("duplicates", events, is_duplicate)
         if self.has_duplicates_topic:
             unfound = is_duplicate & (found == NOWHERE) & (times > self.deleted.latest) & (times >= self.since_ms)
             self._report("duplicate_missing", events, unfound, "is a duplicate, but is not in the duplicates topic")
+
+    def _book(self, account: str, events: Rows, chosen: Mask) -> None:
+        self.accounts.add(account, events["origin"][chosen])
+        if self.of_range is not None:
+            self.of_range.add(account, events["origin"][chosen], events["time"][chosen])
 
     def _judge_repeated(self, events: Rows, ids: U64, before: Positions, after: Positions) -> None:
         """Judge clean records ``after`` earlier ones of the same events (``before``)."""

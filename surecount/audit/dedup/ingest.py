@@ -28,7 +28,7 @@ from collections.abc import Mapping, Sequence
 import numpy as np
 
 from surecount.audit.books.differences import Difference, Kind
-from surecount.audit.dedup.events import CLEAN, DUPLICATES, EVENTS, ID, REJECTS, EventJudge
+from surecount.audit.dedup.events import CLEAN, DUPLICATES, EVENTS, ID, REJECTS, EventJudge, TimedAccounts
 from surecount.audit.outputs.offsets.matching import U8, U64, Matcher, Mismatch, Positions, among
 from surecount.audit.outputs.offsets.origins import Origins, PathwayPartitions
 from surecount.audit.records.reasons import BEYOND_HORIZON, GIVEN_UP, RECORD_TOO_LARGE
@@ -49,7 +49,9 @@ _ACCEPTED = 0
 _FILTERED = 254
 _NO_VERDICT = 255
 
-RAW = np.dtype([("origin", "<u8"), ("content", "<u8"), *ID.descr, ("time", "<i8"), ("verdict", "u1")])
+RAW = np.dtype(
+    [("origin", "<u8"), ("content", "<u8"), *ID.descr, ("time", "<i8"), ("verdict", "u1"), ("is_in_range", "?")]
+)
 """A raw record. One that is not accepted has its Kafka timestamp as its time."""
 OUTPUTS = np.dtype(
     [("origin", "<u8"), ("content", "<u8"), ("watermark", "<i8"), ("found", "u1"), ("replayed", "?"), ("reason", "<u4")]
@@ -101,6 +103,7 @@ class OriginJudge:
         columns = {name: records[name][order] for name in ("id", "check", "time", "origin")}
         self._events = rows_of(EVENTS, len(records), watermark=NO_WATERMARK, **columns)
         self._accounts.add("raw_in", self._records.origins)
+        self._of_range, self._is_in_range = events.of_range, records["is_in_range"][order]
 
     def lacks(self, origins: Origins) -> Mask:
         """Whether no raw record has each origin."""
@@ -123,6 +126,9 @@ class OriginJudge:
             for name in ("watermark", "replayed"):
                 self._events[name][positions[known]] = outputs[name][known]
         self._raw.by_reason[BEYOND_HORIZON] += stated.count(BEYOND_HORIZON)
+        if topic == REJECTS and self._of_range is not None:
+            rows = np.flatnonzero(known)[self._is_in_range[positions[known]]]
+            self._of_range.reasons.update(stated[row] for row in rows.tolist())
         if topic == REJECTS and self._held_from is not None:
             too_old = positions[known & np.array([reason == BEYOND_HORIZON for reason in stated], bool)]
             held = too_old[self._events["time"][too_old] >= self._held_from]
@@ -147,7 +153,23 @@ class OriginJudge:
         self._accounts.add("outputs_deleted", records.origins[unfound[may_be_deleted]])
         self._accounts.add("filtered", records.origins[is_filtered & (records.found == 0)])
         self._events["found"] = records.found
+        if self._of_range is not None:
+            self._book_range(self._of_range, unfound, unfound[may_be_deleted])
         return self._events.compress((records.verdicts == _ACCEPTED) & (records.found != REJECTS))
+
+    def _book_range(self, of_range: TimedAccounts, unfound: Positions, deleted: Positions) -> None:
+        """Book the records of a range. Some invalid ones are ``unfound`` in rejects, or ``deleted`` there."""
+        records = self._records
+        accounts = {
+            "raw_in": np.ones(len(records.origins), bool),
+            "clean": records.found == CLEAN,
+            "rejected": records.found == REJECTS,
+            "filtered": (records.verdicts == _FILTERED) & (records.found == 0),
+            "outputs_deleted": np.isin(np.arange(len(records.origins)), deleted),
+        }
+        for account, chosen in accounts.items():
+            of_range.accounts.add(account, records.origins[chosen & self._is_in_range])
+        of_range.reasons.update(map(self._raw.reason, records.verdicts[unfound[self._is_in_range[unfound]]].tolist()))
 
     def _match(self, topic: int, found: Origins, contents: U64, reasons: Sequence[str]) -> Positions:
         verdicts = np.full(len(found), _ACCEPTED, np.uint8)

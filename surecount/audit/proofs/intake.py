@@ -14,10 +14,10 @@ from confluent_kafka import Message
 
 from surecount.audit.books.differences import Differences
 from surecount.audit.dedup.arrivals import original_ms
-from surecount.audit.dedup.events import CLEAN, DUPLICATES, ID, REJECTS, ids_of
+from surecount.audit.dedup.events import CLEAN, DUPLICATES, ID, REJECTS, TimedAccounts, ids_of
 from surecount.audit.dedup.ingest import NO_WATERMARK, OUTPUTS, RAW, RawVerdicts
 from surecount.audit.dedup.markers import Markers, is_own_replay
-from surecount.audit.outputs.contents import PREFIX, Headers, envelope_size, header, header_ms, headers_of
+from surecount.audit.outputs.contents import PREFIX, Headers, envelope_of, envelope_size, header, header_ms, headers_of
 from surecount.audit.outputs.copies import HeaderColumns, contents_of, header_columns, timestamps_of
 from surecount.audit.outputs.offsets.beginnings import Beginnings
 from surecount.audit.outputs.offsets.origins import OFFSET_BITS, Origins
@@ -26,6 +26,7 @@ from surecount.audit.outputs.results import MalformedError
 from surecount.audit.outputs.written import malformed
 from surecount.audit.proofs.copies.check import CopyCheck
 from surecount.audit.proofs.copies.earlier import EarlierRecords
+from surecount.audit.records.own_times import OwnTimes
 from surecount.audit.records.rules import MAX_ENVELOPE_BYTES, Envelope
 from surecount.audit.records.sizes import may_exceed_copy
 from surecount.audit.records.truth import Truth
@@ -60,7 +61,10 @@ class RawIntake:
         markers: Markers,
         copies: CopyCheck | None = None,
         before: EarlierRecords | None = None,
+        of_range: TimedAccounts | None = None,
     ) -> None:
+        self._of_range = of_range
+        self._own_times = [OwnTimes(pipeline, version.pipeline.spec(), envelope_of) for version in versions]
         self._copies = copies
         self._before = before
         self.records: Counter[str] = Counter()
@@ -125,6 +129,9 @@ class RawIntake:
         # Only a relay topic's headers are trusted. Elsewhere any producer may set ``surecount.omitted``.
         contents = contents_of(messages, timestamps, headers, are_copies=topic in self._relayed)
         columns = {"id": ids["id"], "check": ids["check"], "time": np.where(accepted, judged.times, timestamps)}
+        if self._of_range is not None:
+            times = self._own_times[version].completed(judged.times, np.flatnonzero(~accepted), messages, timestamps)
+            columns["is_in_range"] = self._of_range.has(times)
         verdicts = self.raw.verdicts(accepted, judged.rejected)
         self.spill.add("raw", rows_of(RAW, len(origins), origin=origins, content=contents, verdict=verdicts, **columns))
 

@@ -17,7 +17,7 @@ from surecount._util.garbage import rare_garbage_collection
 from surecount.audit.books.copy_books import CopyQuestion
 from surecount.audit.books.differences import Differences
 from surecount.audit.books.report import Report
-from surecount.audit.dedup.events import CLEAN, DUPLICATES, EVENTS, REJECTS, EventJudge, PathwayAccounts
+from surecount.audit.dedup.events import CLEAN, DUPLICATES, EVENTS, REJECTS, EventJudge, PathwayAccounts, TimedAccounts
 from surecount.audit.dedup.held_ids import earlier_horizons, held_from, near_rule
 from surecount.audit.dedup.ingest import RAW, OriginJudge, RawVerdicts
 from surecount.audit.dedup.markers import Markers
@@ -33,7 +33,12 @@ from surecount.audit.proofs.copies.check import CopyCheck
 from surecount.audit.proofs.copies.earlier import EarlierRecords
 from surecount.audit.proofs.intake import CopyIntake, RawIntake
 from surecount.audit.proofs.relay import is_replayed, judge_copies
+from surecount.audit.records.event_times import MAX_EVENT_TIME_MS
+from surecount.audit.records.plans import plan
+from surecount.audit.records.wide_ints import Ints, Mask
+from surecount.audit.records.windows import windows_of
 from surecount.audit.scratch.spill import Rows, Spill, rows_of
+from surecount.audit.subtotals.timeline import finest_starts
 from surecount.cluster.kafka.alignment import Run
 from surecount.cluster.kafka.partition import TopicPartition
 from surecount.cluster.kafka.ranges import Ranges
@@ -51,6 +56,7 @@ from surecount.history.deletions.retention import (
 from surecount.history.journal.log import Journal
 from surecount.history.journal.reading import read_journal
 from surecount.history.log import KafkaLog, OnProgress, Reader
+from surecount.history.scope import Scope
 from surecount.history.versions import ConfigVersion
 from surecount.model.spec import NEVER
 
@@ -119,15 +125,20 @@ class Upstream:
         clean_read: Mapping[TopicPartition, ReadTime] = NO_READ_TIMES,
         since_ms: int = NEVER,
         earlier: Earlier | None = None,
+        books_of: Scope | None = None,
     ) -> Report:
         """Judge ingest. ``clean_read`` tells when the aggregate job had read the clean topic's deleted records.
 
         If the cut skips records, events before ``since_ms`` may have their clean records there, or in ``earlier``.
+        With ``books_of``, the books have only the records of that scope.
         """
         began = clock.monotonic()
         self._pipeline = self._pipeline.with_found(topic for topic, _ in cut.sources)
         pipeline, differences, earlier = self._pipeline, Differences(), earlier or Earlier()
         raw, accounts = RawVerdicts(earlier.pathway_partitions), PathwayAccounts(earlier.pathway_partitions)
+        of_range = None
+        if books_of is not None:
+            of_range = TimedAccounts(earlier.pathway_partitions, partial(self._are_in, books_of))
         beginnings = self._beginnings(cut, raw.pathway_partitions, earlier)
         id_fields = (version.pipeline.source.id_fields for version in self._versions)
         with ExitStack() as files:
@@ -142,7 +153,7 @@ class Upstream:
             if self._copies is not None and self._has_kafka:
                 before = files.enter_context(closing(EarlierRecords(self._copies, pipeline, self._versions, cut)))
             intake = RawIntake(
-                pipeline, self._versions, raw, by_origin, beginnings, differences, markers, check, before
+                pipeline, self._versions, raw, by_origin, beginnings, differences, markers, check, before, of_range
             )
 
             def take_raw(run: Run) -> None:
@@ -159,6 +170,7 @@ class Upstream:
                 pipeline.topics.duplicates is not None, earlier.deleted(self._deleted(cut, clean_read, beginnings)),
                 held_from(self._versions, cut.at_ms), earlier_horizons(self._versions, cut.at_ms), since_ms,
                 np.fromiter(markers.void_ids(), np.uint64), near_rule=near_rule(self._versions, cut.at_ms),
+                of_range=of_range,
             )  # fmt: skip
             copies = CopyIntake(pipeline, intake, earlier.reached, remembers=events.held_from is not None)
             self._read(pipeline.kafka, cut, copies.take, outputs=True)
@@ -166,7 +178,7 @@ class Upstream:
             too_late = np.fromiter(markers.too_late(one.begin for one in self._versions), np.uint64)
             for part in by_origin.parts():
                 judge = OriginJudge(raw, part.get("raw", np.zeros(0, RAW)), events)
-                add_events(_match(judge, part, [*copies.reasons], too_late))
+                add_events(_match(judge, part, [*copies.reasons], too_late, of_range))
             by_origin.close()
             for part in by_id.parts():
                 if "events" in part:
@@ -178,6 +190,9 @@ class Upstream:
             if copy_books is not None and before is not None:
                 copy_books = before.told(copy_books)
 
+        by_reason = raw.by_reason
+        if of_range is not None and books.balanced:  # otherwise, the books of all records show what is wrong
+            books, by_reason = of_range.accounts.books(books.pathways), of_range.reasons
         own = [*pipeline.copies, pipeline.topics.replay]
         unread, notes = judge_unread(cut.unread, cut.sources, intake.records, own)
         notes = [*cut.notes, *notes, *events.notes()]
@@ -186,12 +201,18 @@ class Upstream:
             books=(),
             differences=(*unread, *differences.named),
             difference_count=differences.count + len(unread),
-            rejected_by_reason=+raw.by_reason,
+            rejected_by_reason=+by_reason,
             notes=(*notes, *given_up_notes(raw.given_up)),
             seconds=clock.monotonic() - began,
             ingest=books,
             copies=copy_books,
         )
+
+    def _are_in(self, scope: Scope, times: Ints) -> Mask:
+        """Whether a scope has the shortest window of each time."""
+        windows = [*map(windows_of, plan(self._versions[-1].pipeline.spec()))]
+        is_in_scope: Mask = scope.has(finest_starts(windows, np.clip(times, 0, MAX_EVENT_TIME_MS)))
+        return is_in_scope
 
     def _journal_after_cut(self) -> Journal:
         """The journal, read after the cut, so that it has the entry of each marker before the cut."""
@@ -303,7 +324,13 @@ class Upstream:
                     self._on_progress(done + reader.offsets_read, sum(sizes))
 
 
-def _match(judge: OriginJudge, part: Mapping[str, Rows], reasons: Sequence[str], too_late: Origins) -> Rows:
+def _match(
+    judge: OriginJudge,
+    part: Mapping[str, Rows],
+    reasons: Sequence[str],
+    too_late: Origins,
+    of_range: TimedAccounts | None,
+) -> Rows:
     """Match the outputs of some origins. Returns the accepted records; clean ones stand in for unread raw ones."""
     stand_ins = []
     # Clean comes first. A record that is also in a second topic is then reported for that topic.
@@ -314,6 +341,9 @@ def _match(judge: OriginJudge, part: Mapping[str, Rows], reasons: Sequence[str],
             is_before = judge.lacks(rows["origin"])  # another partition of a relay topic may still have the record
             before, rows = rows[is_before], rows[~is_before]
             judge.find_before_cut(topic, before["origin"])
+            if topic == CLEAN and of_range is not None:
+                of_range.add("clean", before["origin"], before["time"])
+                of_range.add("before_cut", before["origin"], before["time"])
             if topic == CLEAN:
                 names = ("id", "check", "time", "watermark", "origin", "found", "replayed")
                 stand_ins.append(rows_of(EVENTS, len(before), **{name: before[name] for name in names}))

@@ -18,17 +18,21 @@ from surecount.audit.dedup.listed import COPY, FORGOTTEN, Listed, drop, rows_wit
 from surecount.audit.measures import measures_of
 from surecount.audit.outputs.contents import envelope_of
 from surecount.audit.outputs.given_up import RecordId
-from surecount.audit.outputs.offsets.origins import PathwayPartitions
+from surecount.audit.outputs.offsets.origins import OFFSET_BITS, PathwayPartitions
 from surecount.audit.outputs.offsets.version_plans import Plans
 from surecount.audit.outputs.rejects import Reject, content_under, with_origin
 from surecount.audit.records.event_times import is_kafka_time
 from surecount.audit.records.judged import Judged
+from surecount.audit.records.own_times import OwnTimes
 from surecount.audit.records.plans import AggregatePlan
+from surecount.audit.records.reasons import BEYOND_HORIZON
 from surecount.audit.records.truth import Truth
+from surecount.audit.records.wide_ints import Mask
 from surecount.audit.records.windows import Windows, windows_of
 from surecount.audit.subtotals import spool_numbers
 from surecount.audit.subtotals.id_rows import IdRows, add_digests, id_rows
 from surecount.audit.subtotals.subtotal import Rows, Subtotal, own_measures, single_records
+from surecount.audit.subtotals.timeline import EMPTY, Timeline, timeline_of
 from surecount.audit.subtotals.times import times_of
 from surecount.cluster.kafka.alignment import Run
 from surecount.cluster.kafka.reader import offset_of, partition_of
@@ -66,6 +70,7 @@ class Inputs:
         self._arrivals = [Arrivals(one.pipeline) for one in versions] if versions[-1].pipeline.is_inline else []
         self._version_at, self._plans = ConfigVersions(versions), plans
         self._truths = list(map(_truth, versions))
+        self._own_times = list(map(own_times_of, versions))
         self._reject_limits = [version.limit_of(version.pipeline.topics.rejects) for version in versions]
         self._measures = list(map(measures_of, plans.all))
         self.aggregates = len(plans.all)
@@ -73,7 +78,12 @@ class Inputs:
         self._numbers = PathwayPartitions()
 
     def counted(
-        self, runs: Sequence[Run], left_out: Collection[RecordId] = (), detail: Detail = Detail.DIGESTS
+        self,
+        runs: Sequence[Run],
+        left_out: Collection[RecordId] = (),
+        detail: Detail = Detail.DIGESTS,
+        *,
+        with_timeline: bool = True,
     ) -> Iterator[CountedBatch]:
         """Count records, version by version. Those that are ``left_out`` count in no window."""
         for version, several, messages, timestamps, judged in self._before_deduplication(runs):
@@ -102,6 +112,8 @@ class Inputs:
             subtotal = replace(subtotal, accepted=times_of(accepted), uncounted=len(messages) - len(accepted))
             if detail == Detail.DIGESTS and self._reads_raw_topics:
                 subtotal = replace(subtotal, spooled=spool_numbers.of_runs(several))
+            if with_timeline:
+                subtotal = replace(subtotal, timeline=self.timeline(version, several, timestamps, judged))
             yield CountedBatch(several, timestamps, judged, subtotal)
 
     def judged(self, runs: Sequence[Run]) -> Iterator[tuple[int, list[Run], list[Message], list[int], Judged]]:
@@ -138,10 +150,33 @@ class Inputs:
             forgotten_ms=int(judged.times[forgotten].max(initial=NEVER)),
         )
 
+    def timeline(self, version: int, runs: Sequence[Run], timestamps: Sequence[int], judged: Judged) -> Timeline:
+        """The timeline of some judged records with these Kafka timestamps."""
+        has_time = judged.wanted.any(axis=0)
+        for row, reason in judged.rejected.items():
+            has_time[row] = reason in (COPY, FORGOTTEN, BEYOND_HORIZON)
+        untimed = np.flatnonzero(~has_time)
+        times = self._own_times[version].completed(judged.times, untimed, messages_of(runs), timestamps)
+        windows = [windows_of(self._plans.all[own]) for own, _ in self._plans.by_version[version]]
+        return timeline_of(judged, times, self._pathways(version, runs), windows)
+
+    def _pathways(self, version: int, runs: Sequence[Run]) -> dict[str, Mask]:
+        """Which records each pathway has. Only the books of inline deduplication ask for that."""
+        if not self._arrivals:
+            return {"": np.ones(sum(len(run.messages) for run in runs), bool)}
+        positions = np.concatenate([self._arrivals[version].positions(run, self._numbers) for run in runs])
+        partitions = positions >> np.uint64(OFFSET_BITS)
+        pathways: dict[str, Mask] = {}
+        for partition in np.unique(partitions).tolist():
+            pathway = self._numbers.pathway(partition << OFFSET_BITS)
+            pathways[pathway] = pathways.get(pathway, False) | (partitions == partition)
+        return pathways
+
     def nothing(self, version: int) -> Subtotal:
         """The subtotal of offsets without records."""
         plans = self._truths[version].plans
-        return self.subtotal(version, (), Judged(0, len(plans), [field for plan in plans for field in plan.fields]))
+        judged = Judged(0, len(plans), [field for plan in plans for field in plan.fields])
+        return replace(self.subtotal(version, (), judged), timeline=EMPTY)
 
     def placed(self, rows: Rows, own: int, plan: AggregatePlan) -> Iterator[tuple[int, Rows]]:
         """Like :meth:`rows`, for those of a subtotal."""
@@ -212,6 +247,11 @@ def messages_of(runs: Sequence[Run]) -> list[Message]:
 def record_id(message: Message) -> RecordId:
     """The topic, partition and offset of a record."""
     return message.topic() or "", partition_of(message), offset_of(message)
+
+
+def own_times_of(version: ConfigVersion) -> OwnTimes:
+    """Reads the times of the records that an aggregate job with this configuration counts nowhere."""
+    return OwnTimes(version.pipeline, version.pipeline.aggregate_spec(), envelope_of)
 
 
 def _truth(version: ConfigVersion) -> Truth:

@@ -14,6 +14,7 @@ import pyarrow as pa
 from surecount.audit.outputs.rejects import Reject
 from surecount.audit.records.plans import AggregatePlan
 from surecount.audit.scratch.spill import Rows
+from surecount.audit.subtotals import timeline
 from surecount.audit.subtotals.archive import Archive, packed, parquet
 from surecount.audit.subtotals.id_rows import ID_ROW, IdRows
 from surecount.audit.subtotals.id_set import IdSet
@@ -27,6 +28,7 @@ from surecount.cluster.kafka.ranges import Ranges
 _HEAD = "head.json"
 _REJECTS = "rejects.parquet"
 _SPOOLED = "spooled.parquet"
+_TIMELINE = "timeline.parquet"
 _AMOUNTS = ("filtered", "more_events", "newest_ms", "duplicates", "forgotten", "forgotten_ms")
 _ENCODINGS = {pa.binary(): "DELTA_BYTE_ARRAY", pa.int64(): "BYTE_STREAM_SPLIT"}
 _WINDOWS_LEVEL = 6
@@ -94,6 +96,9 @@ def encode(file: File, subtotal: Subtotal) -> bytes:
         head["spooled"] = [[spool, *at, len(numbers)] for (spool, at), numbers in subtotal.spooled.items()]
         table = pa.table({"number": np.concatenate([*subtotal.spooled.values()])})
         members[_SPOOLED] = parquet(table, use_dictionary=False, column_encoding="DELTA_BINARY_PACKED")
+    if subtotal.timeline is not None:
+        head["timeline"] = timeline.VERSION
+        members[_TIMELINE] = parquet(subtotal.timeline)
     if subtotal.ids is not None:
         head |= {"partitions": subtotal.ids.partitions, "ids": len(subtotal.ids.rows)}
         members |= id_members(subtotal.ids.rows)
@@ -139,6 +144,7 @@ class Opened:
             has_untimed=self.file.has_untimed,
             spooled=self.spooled(),
             ids=ids,
+            timeline=self._archive.table(_TIMELINE) if head.get("timeline") == timeline.VERSION else None,
             **{name: head[name] for name in _AMOUNTS},
         )
 

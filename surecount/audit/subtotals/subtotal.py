@@ -15,9 +15,10 @@ from surecount.audit.measures import KINDS, Columns, Measure, ints
 from surecount.audit.outputs.rejects import Reject
 from surecount.audit.records.plans import AggregatePlan
 from surecount.audit.records.wide_ints import Ints, Mask
-from surecount.audit.subtotals import id_rows, spool_numbers
+from surecount.audit.subtotals import id_rows, spool_numbers, timeline
 from surecount.audit.subtotals.id_rows import IdRows
 from surecount.audit.subtotals.spool_numbers import SpoolNumbers
+from surecount.audit.subtotals.timeline import Timeline
 from surecount.audit.subtotals.times import Times, united
 from surecount.cluster.kafka.ranges import Ranges
 from surecount.history.dropped import DUPLICATE
@@ -63,6 +64,7 @@ class Subtotal:
     - ``newest_ms``: the latest event time or Kafka timestamp
     - ``has_untimed``: whether a record has an invalid Kafka timestamp, so that Kafka's time index lacks it
     - ``spooled``: the numbers of the records that spools have sent, unless an ingest job has copied them
+    - ``timeline``: their numbers by time and account. None if nobody needs it, and in the files of release 0.5.0
 
     With inline deduplication:
 
@@ -87,6 +89,7 @@ class Subtotal:
     duplicates: int
     forgotten: int
     forgotten_ms: int
+    timeline: Timeline | None = None
 
 
 def added(subtotals: Sequence[Subtotal], plans: Sequence[AggregatePlan]) -> Subtotal:
@@ -109,6 +112,7 @@ def added(subtotals: Sequence[Subtotal], plans: Sequence[AggregatePlan]) -> Subt
         duplicates=sum(one.duplicates for one in subtotals),
         forgotten=sum(one.forgotten for one in subtotals),
         forgotten_ms=max(one.forgotten_ms for one in subtotals),
+        timeline=timeline.joined([one.timeline for one in subtotals]),
     )
 
 

@@ -12,6 +12,7 @@ from contextlib import closing
 
 from confluent_kafka import Message
 
+from surecount._util.waiting import WaitTimeoutError
 from surecount.cluster.kafka.partition import TopicPartition, named
 from surecount.cluster.kafka.ranges import Ranges
 from surecount.cluster.kafka.reader import offset_of
@@ -22,6 +23,7 @@ from surecount.history.partitions import Partitions
 from surecount.model.config import Pipeline
 
 _LAST_OFFSETS = 2_000
+_SLOW_CHECKPOINT_S = 10.0
 
 _Tails = Mapping[TopicPartition, Sequence[Message]]
 
@@ -38,6 +40,42 @@ class WaitingOutputError(SurecountError):
 
 def aborted_results(pipeline: Pipeline) -> str:
     """The partitions whose last results are aborted, for people. Empty if there is none. Raises SurecountError."""
+    partitions = [*map(named, _aborted_rows(pipeline))]
+    return f"the last results in {', '.join(partitions)} are aborted" if partitions else ""
+
+
+def first_waiting_end(pipeline: Pipeline) -> int | None:
+    """The earliest end of a window with an aborted or uncommitted result, in ms since 1970. Raises SurecountError."""
+    partitions = Partitions(pipeline.kafka, [pipeline.topics.results])
+    stable, ends = partitions.stable(), partitions.ends()
+    undecided = {at: (first, min(ends[at], first + _LAST_OFFSETS)) for at, first in stable.items() if first < ends[at]}
+    rows = [row for records in _read(pipeline, undecided, "read_uncommitted").values() for row in _rows(records)]
+    rows += [row for aborted in _aborted_rows(pipeline).values() for row in aborted]
+    return min((row.end for row in rows), default=None)
+
+
+def undecided_output(pipeline: Pipeline) -> str:
+    """Say why a job may have results or corrections to commit or to write again. Empty if it has none.
+
+    It waits as long as a job that runs takes to commit its open transactions. Raises SurecountError.
+    """
+    partitions = Partitions(pipeline.kafka, [pipeline.topics.results, pipeline.topics.corrections])
+    patience_s = _SLOW_CHECKPOINT_S + 2 * pipeline.checkpoint.interval / 1000
+    try:
+        partitions.await_stable(partitions.ends(), patience_s, "the job's transactions")
+    except WaitTimeoutError:
+        return "a transaction in its outputs stays open"
+    # The view itself waits for aborted results.
+    ranges = _last_offsets(pipeline, pipeline.topics.corrections)
+    committed = _read(pipeline, ranges, "read_committed")
+    for partition, records in sorted(_read(pipeline, ranges, "read_uncommitted").items()):
+        if any(_rows(_last_aborted(records, {*map(offset_of, committed[partition])}))):
+            return f"the last corrections in {named(partition)} are aborted"
+    return ""
+
+
+def _aborted_rows(pipeline: Pipeline) -> dict[TopicPartition, set[Output]]:
+    """The aborted results that are not written again yet, by partition."""
     ranges = _last_offsets(pipeline, pipeline.topics.results)
     committed = _read(pipeline, ranges, "read_committed")
     written = _read(pipeline, ranges, "read_uncommitted")
@@ -50,12 +88,11 @@ def aborted_results(pipeline: Pipeline) -> str:
         if rows := {*_rows([record for record in aborted if _written_ms(record) > outdated_ms])}:
             waiting[partition] = rows
     if not waiting:
-        return ""
+        return {}
     # A job that reads its records again may find some of them late.
     corrections = _read(pipeline, _last_offsets(pipeline, pipeline.topics.corrections), "read_committed")
     corrected = {row for records in corrections.values() for row in _rows(records)}
-    partitions = [named(partition) for partition, rows in sorted(waiting.items()) if rows - corrected]
-    return f"the last results in {', '.join(partitions)} are aborted" if partitions else ""
+    return {partition: rows - corrected for partition, rows in sorted(waiting.items()) if rows - corrected}
 
 
 def _last_aborted(records: Sequence[Message], committed: set[int]) -> list[Message]:

@@ -67,7 +67,7 @@ class Options:
 
     With ``trust_timestamps``, deleted records are taken to be no newer than the first records that remain.
     ``timeout_s`` limits the wait for the running jobs to commit what they have to read. ``is_rebuilding`` says
-    that the generation is not yet the current one.
+    that the generation is not yet the current one. With ``lists_all``, the outcome has all differences.
     """
 
     since: str
@@ -80,6 +80,7 @@ class Options:
     parallelism: int = 1
     timeout_s: float = 120.0
     is_rebuilding: bool = False
+    lists_all: bool = False
 
 
 @dataclass(frozen=True)
@@ -288,7 +289,14 @@ class _Attempt:
         with Sorted[Row]() as rows:
             rows.extend((*cell_of(value), value) for _, value in counted.results())
             written = read_totals(pipeline, plan.cut, plan.spans, on_progress=self._to.progress)
-            comparison = compare(aggregates, rows, written, adjustments, moved(self._journal, plan.cut))
+            comparison = compare(
+                aggregates,
+                rows,
+                written,
+                adjustments,
+                moved(self._journal, plan.cut),
+                lists_all=self._options.lists_all,
+            )
         recount_plan.check_outputs(pipeline, plan.spans, plan.cut, self._journal, self._history)
         return comparison
 

@@ -72,11 +72,13 @@ def compare(
     written: Iterable[Written],
     adjustments: Adjustments,
     moved: Collection[str] = (),
+    *,
+    lists_all: bool = False,
 ) -> Comparison:
     """Add an adjustment for each cell that differs or has a mark. Both sides are sorted by cell.
 
     ``moved`` are the ids of entries from before a recovery. The offsets in their totals are wrong, so these are
-    replaced.
+    replaced. With ``lists_all``, the changes have all their rows, and not only the first ones.
     """
     nothing = {name: Total.empty(aggregate) for name, aggregate in aggregates.items()}
     found = Comparison({name: Changes(empty.minus(empty)) for name, empty in nothing.items()})
@@ -99,7 +101,7 @@ def compare(
         adjustments.add(cell, change, total=after)
         changes.adjustments += 1
         changes.change = changes.change.joined(change)
-        if len(changes.first) < FIRST_ROWS:
+        if lists_all or len(changes.first) < FIRST_ROWS:
             changes.first.append(Difference(cell, before.total, after, change))
         if takes_away(before.total, after, before.lacking):
             found.lowered.setdefault(cell.aggregate, cell)

@@ -20,7 +20,7 @@ from surecount.operate.doctor import ask_flink, ask_journal, ask_kafka, lost_sta
 from surecount.operate.doctor.ask_rights import lacking, transactional_ids
 from surecount.operate.doctor.checks import BEFORE_START, CHECKS
 from surecount.operate.doctor.facts import NOT_ASKED, Away, Broken, Facts, KafkaFacts, LedgerFacts, Unknown
-from surecount.operate.doctor.findings import Row, examine, is_blind
+from surecount.operate.doctor.findings import Row, alarming, examine, is_blind, needs_all
 from surecount.operate.doctor.hiccups import confirmed
 from surecount.operate.doctor.schema_rules import ask_misfits, ask_records, ask_registry
 from surecount.operate.doctor.storage_rules import ask_checkpoints
@@ -28,11 +28,13 @@ from surecount.operate.doctor.storage_rules import ask_checkpoints
 __all__ = ["CHECKS", "Row", "check_start", "diagnose", "gather", "refuse_failed"]
 
 
-def diagnose(pipeline: Pipeline, flink: Flink, environment: Mapping[str, str]) -> list[Row]:
+def diagnose(
+    pipeline: Pipeline, flink: Flink, environment: Mapping[str, str], accept: Collection[str] = ()
+) -> list[Row]:
     """Run all checks of a pipeline. ``environment`` is that of Flink's client, whose JVM lists transactions.
 
-    A check that an error keeps from looking is tried again, and is then ``broken``. Raises SurecountError if the
-    pipeline's own Kafka, or Flink, does not answer.
+    A check that an error keeps from looking is tried again, and is then ``broken``. So is one that may not look,
+    unless ``accept`` has its code. Raises SurecountError if the pipeline's own Kafka, or Flink, does not answer.
     """
 
     def look() -> Facts:
@@ -46,7 +48,8 @@ def diagnose(pipeline: Pipeline, flink: Flink, environment: Mapping[str, str]) -
     facts = confirmed(look, lambda facts: is_blind(one for row in examine(CHECKS, facts) for one in row.findings))
     # The monitor has an alert for a pathway's cluster that is down. Here, only its checks can tell.
     remote = {name: Broken(kafka.why) if isinstance(kafka, Away) else kafka for name, kafka in facts.remote.items()}
-    return examine(CHECKS, replace(facts, remote=remote))
+    rows = examine(CHECKS, replace(facts, remote=remote))
+    return [Row(row.check, tuple(map(alarming, row.findings))) for row in rows] if needs_all(accept) else rows
 
 
 def gather(

@@ -16,7 +16,7 @@ from surecount.cluster.kafka.topic_rules import output_names
 from surecount.errors import DeniedError, SurecountError
 from surecount.history.log import KafkaLog
 from surecount.model.config import Kafka, Pipeline
-from surecount.operate.doctor.facts import Broken, KafkaFacts, Offsets, PartitionState, Unknown
+from surecount.operate.doctor.facts import Broken, Hidden, KafkaFacts, Offsets, PartitionState, Unknown
 from surecount.operate.doctor.kafka_rules import INTERNAL
 
 T = TypeVar("T")
@@ -30,7 +30,7 @@ def or_unknown(look: Callable[[], T]) -> T | Unknown:
     try:
         return look()
     except DeniedError as error:
-        return Unknown(error.message)
+        return Hidden(error.message)
     except SurecountError as error:
         return Broken(error.message)
 

@@ -8,13 +8,13 @@ from contextlib import closing, suppress
 from surecount._util import clock
 from surecount.cluster.kafka import topics
 from surecount.engine.decoding import samples
-from surecount.errors import SurecountError
+from surecount.errors import DeniedError, SurecountError
 from surecount.history.log import KafkaLog
 from surecount.model.config import Pipeline, dates
 from surecount.model.registry.client import Client
 from surecount.model.registry.schemas import InvalidSchemaError, Registry, Schema
 from surecount.model.spec import Spec
-from surecount.operate.doctor.facts import Sampled, Unknown
+from surecount.operate.doctor.facts import Hidden, Sampled, Unknown
 
 _PARTITIONS, _RECORDS, _PATIENCE_S = 8, 10, 3.0
 """So many records are read at each end of the largest partitions."""
@@ -33,7 +33,9 @@ def sample_topics(pipeline: Pipeline) -> Sampled | Unknown:
         unit = samples.likely_unit(spec, first, names[0], clock.now_ms())
         lacking = _misfits_of_records(pipeline, registry, first + last) if registry else ()
         doubts = tuple(_doubts(spec, first + last, names[0]))
-    except SurecountError as error:
+    except DeniedError as error:
+        return Hidden(error.message)
+    except SurecountError as error:  # other checks fail for a cluster or a registry that is down
         return Unknown(error.message)
     return Sampled(unit, samples.key_schemas(spec, first + last), len({*first, *last}), lacking, doubts)
 

@@ -28,13 +28,17 @@ FOLDERS = ("execution.checkpointing.dir", "execution.checkpointing.savepoint-dir
 
 @dataclass(frozen=True)
 class Unknown:
-    """A fact that was not read, and why. That alone is no alarm: a right is lacking, or it is too early."""
+    """A fact that was not read, and why. That alone is no alarm: it does not apply, or it is too early."""
 
     why: str
 
 
 class Away(Unknown):
     """A fact of a cluster that does not answer."""
+
+
+class Hidden(Unknown):
+    """A fact that this user may not read, or that a cluster does not report. Commands fail for it, unless accepted."""
 
 
 class Broken(Unknown):

@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
-from dataclasses import asdict, dataclass, replace
+from collections.abc import Callable, Collection, Iterable
+from dataclasses import asdict, dataclass, field, replace
 from typing import Any, Literal
 
 from surecount.cluster.flink.launchers import for_application
 from surecount.cluster.flink.subtasks import Subtasks
+from surecount.errors import UNCHECKED
 from surecount.operate.doctor.applications import is_of_application
-from surecount.operate.doctor.facts import Broken, Facts, Unknown, UnknownFactError
+from surecount.operate.doctor.facts import Broken, Facts, Hidden, Unknown, UnknownFactError
 
 State = Literal["ok", "unknown", "warn", "broken", "fail"]
 ORDER: tuple[State, ...] = ("ok", "unknown", "warn", "broken", "fail")
@@ -17,16 +18,21 @@ ALARMS: tuple[State, ...] = ("broken", "fail")
 """The states for which ``doctor`` and ``status`` exit with 1."""
 
 _BROKEN_FIX = "fix the error above; until then, this check cannot find its hazard"
+HIDDEN_FIX = f"grant the rights of `surecount acls PIPELINE`; if that cannot help, add --accept {UNCHECKED}"
 
 
 @dataclass(frozen=True)
 class Finding:
-    """One observation. ``mend`` replaces the check's general advice. ``subtasks`` are the figures behind ``seen``."""
+    """One observation. ``mend`` replaces the check's general advice. ``subtasks`` are the figures behind ``seen``.
+
+    An unknown one ``is_hidden`` if the check applies, but was not allowed to look.
+    """
 
     state: State
     seen: str
     mend: str = ""
     subtasks: Subtasks | None = None
+    is_hidden: bool = field(default=False, compare=False)
 
     def to_dict(self) -> dict[str, Any]:
         """Convert to JSON."""
@@ -39,7 +45,19 @@ class Finding:
 def unchecked(fact: Unknown, subject: str = "") -> Finding:
     """The finding for a fact that is unknown. ``subject`` comes before the reason."""
     seen = f"{subject}: {fact.why}" if subject else fact.why
-    return Finding("broken", seen, _BROKEN_FIX) if isinstance(fact, Broken) else Finding("unknown", seen)
+    if isinstance(fact, Broken):
+        return Finding("broken", seen, _BROKEN_FIX)
+    return Finding("unknown", seen, is_hidden=isinstance(fact, Hidden))
+
+
+def alarming(finding: Finding) -> Finding:
+    """The finding for a command that must not succeed without its check."""
+    return Finding("broken", finding.seen, HIDDEN_FIX) if finding.is_hidden else finding
+
+
+def needs_all(accept: Collection[str]) -> bool:
+    """Whether a command with these codes fails for a check that was not allowed to look."""
+    return UNCHECKED not in accept
 
 
 def is_blind(findings: Iterable[Finding]) -> bool:

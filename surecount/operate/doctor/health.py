@@ -24,8 +24,8 @@ from surecount.model.config import Job, Kafka, Pipeline
 from surecount.operate.doctor import flow_rules, replicas, topic_ids
 from surecount.operate.doctor.ask_flink import job_facts
 from surecount.operate.doctor.ask_kafka import or_unknown
-from surecount.operate.doctor.facts import NOT_ASKED, JobFacts, Unknown
-from surecount.operate.doctor.findings import Finding, is_blind, unchecked
+from surecount.operate.doctor.facts import NOT_ASKED, Hidden, JobFacts, Unknown
+from surecount.operate.doctor.findings import HIDDEN_FIX, Finding, alarming, is_blind, unchecked
 from surecount.operate.doctor.hiccups import confirmed
 from surecount.operate.doctor.job_rules import check_job, check_lost_commits
 from surecount.operate.doctor.view_rules import check_stores
@@ -50,19 +50,20 @@ class JobHealth:
     notes: tuple[str, ...] = ()
 
 
-def of_jobs(flink: Flink, names: Collection[str] | None = None) -> list[JobHealth]:
+def of_jobs(flink: Flink, names: Collection[str] | None = None, *, is_strict: bool = False) -> list[JobHealth]:
     """Check all jobs, or those with some names, the newest first. A failed job is no problem if a newer has its name.
 
     A check that an error keeps from looking is tried again, and is then a problem, unless the job has another one.
+    If it ``is_strict``, so is a check that may not look.
     """
     checked = confirmed(lambda: _check_all(flink, names), lambda jobs: any(is_blind(findings) for _, findings in jobs))
-    return [_health(job, findings) for job, findings in checked]
+    return [_health(job, [*map(alarming, findings)] if is_strict else findings) for job, findings in checked]
 
 
-def of_cluster(flink: Flink) -> tuple[list[str], list[JobHealth]]:
+def of_cluster(flink: Flink, *, is_strict: bool = False) -> tuple[list[str], list[JobHealth]]:
     """Check a cluster on other hosts. Returns the problems of its JobManagers, and its jobs if they can be checked."""
     problems = [f"the JobManager at {url} is not in service: {why}" for url, why in flink.out_of_service().items()]
-    jobs = or_unknown(lambda: of_jobs(flink))
+    jobs = or_unknown(lambda: of_jobs(flink, is_strict=is_strict))
     return ([*problems, jobs.why], []) if isinstance(jobs, Unknown) else (problems, jobs)
 
 
@@ -83,6 +84,8 @@ def _health(job: FlinkJob, findings: Sequence[Finding]) -> JobHealth:
     problems = [finding.seen for finding in findings if finding.state == alarm]
     notes = [finding.seen for finding in findings if finding.state not in ("ok", alarm)]
     notes += {fix: None for problem in problems if (fix := fix_of(problem) or mend_of(problem))}
+    if problems and alarm == "broken" and any(finding.mend == HIDDEN_FIX for finding in findings):
+        notes.append(HIDDEN_FIX)
     return JobHealth(job.id, job.name, job.state, job.started_ms, tuple(problems), tuple(notes))
 
 
@@ -211,7 +214,7 @@ def _check_running(cluster: _Cluster, job: FlinkJob, ledger: Ledger | Unknown) -
     facts = cluster.facts(job, ours.inputs)
     findings = [*check_job(facts, now_ms), *flow_rules.check_job(facts, pipeline, ours, run, now_ms)]
     if isinstance(ids := topic_ids.current_ids(pipeline, ours), Unknown):
-        ids = Unknown(ids.why)  # no alarm: the brokers may require client properties, which the ledger does not hold
+        ids = Hidden(ids.why)  # the brokers may require client properties, which the ledger does not hold
     else:
         findings += replicas.check_job(job.name, pipeline.kafka, {*ours.inputs, *ours.outputs})
     return [*findings, *topic_ids.check_job(job.name, run, ids)]

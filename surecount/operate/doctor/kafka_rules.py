@@ -16,7 +16,7 @@ from surecount.cluster.kafka.topic_rules import AHEAD_MS, APPLY, largest_batches
 from surecount.errors import SurecountError
 from surecount.model.config import format_duration
 from surecount.operate.doctor import certificates
-from surecount.operate.doctor.facts import Facts, KafkaFacts, Unknown, UnknownFactError, require
+from surecount.operate.doctor.facts import Facts, Hidden, KafkaFacts, Unknown, UnknownFactError, require
 from surecount.operate.doctor.findings import Finding, Rule, unchecked
 from surecount.operate.doctor.formatting import first_few, rough_duration, topic_partitions
 
@@ -70,7 +70,7 @@ def transaction_max_timeout(facts: Facts) -> Iterator[Finding]:
         if "transaction.max.timeout.ms" in settings
     }
     if not limits:
-        yield Finding("unknown", "the brokers do not report their transaction.max.timeout.ms")
+        yield unchecked(Hidden("the brokers do not report their transaction.max.timeout.ms"))
         return
     if low := {broker: limit for broker, limit in limits.items() if limit < asked}:
         allowed = ", ".join(f"broker {broker} allows {format_duration(limit)}" for broker, limit in low.items())
@@ -87,7 +87,7 @@ def request_size(facts: Facts) -> Iterator[Finding]:
         if "socket.request.max.bytes" in settings
     ]
     if not limits:
-        yield Finding("unknown", "the brokers do not report their socket.request.max.bytes")
+        yield unchecked(Hidden("the brokers do not report their socket.request.max.bytes"))
         return
     kafka, largest = require(facts.kafka), largest_batches(facts.pipeline)
     batches = [

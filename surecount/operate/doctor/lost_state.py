@@ -23,8 +23,8 @@ from surecount.model.config import Kafka, Pipeline
 from surecount.model.config.generations import job_name
 from surecount.operate.doctor import ask_journal
 from surecount.operate.doctor.ask_kafka import or_unknown
-from surecount.operate.doctor.facts import Facts, LedgerFacts, Unknown, require
-from surecount.operate.doctor.findings import Finding
+from surecount.operate.doctor.facts import Facts, Hidden, LedgerFacts, Unknown, require
+from surecount.operate.doctor.findings import Finding, unchecked
 from surecount.operate.doctor.formatting import first_few
 from surecount.operate.doctor.journal_rules import entries
 
@@ -85,7 +85,7 @@ def of_cluster(flink: Flink, kafka: Kafka | None) -> list[Finding]:
     findings = []
     for name, number in sorted(wanted):
         found = or_unknown(lambda name=name, number=number: [*_of_pipeline(name, number, flink, kafka)])  # type: ignore[misc]
-        findings += [Finding("unknown", f"{name}: {found.why}")] if isinstance(found, Unknown) else found
+        findings += [unchecked(Hidden(found.why), name)] if isinstance(found, Unknown) else found
     return findings
 
 
@@ -97,9 +97,11 @@ def _of_pipeline(name: str, generation: int, flink: Flink, kafka: Kafka | None) 
     pipeline = pipeline.model_copy(update={"kafka": kafka}) if kafka else pipeline
     if kafka is None and pipeline.kafka.security and pipeline.kafka.security.token_command:
         # Whoever can write the ledger must not choose a program that `status` runs.
-        yield Finding("unknown", f"{name} logs in by a command, so only `surecount doctor PIPELINE` checks its journal")
+        yield unchecked(Hidden(f"{name} logs in by a command, so only `surecount doctor PIPELINE` checks its journal"))
         return
     journal = read_journal(pipeline, if_allowed=True)
+    if journal.is_hidden:
+        yield unchecked(Hidden(f"this user may not read {pipeline.journal_topics.journal}"), name)
     if generation < journal.current:
         return
     if not runs and (finding := _of_ledger(ask_ledger(pipeline, flink))).state != "ok":

@@ -35,7 +35,7 @@ from surecount.cluster.kafka.partition import TopicPartition
 from surecount.cluster.kafka.positioned_producer import committed
 from surecount.cluster.kafka.settings import Topic
 from surecount.cluster.kafka.topic_rules import output_names
-from surecount.errors import SurecountError
+from surecount.errors import DeniedError, SurecountError
 from surecount.history.journal.generations import check_current
 from surecount.history.journal.log import Journal
 from surecount.history.journal.reading import read_decided
@@ -187,12 +187,13 @@ class BackupRun:
         self.target.prove_writable()
 
     def _check_journal(self) -> None:
-        """Raise SurecountError if the journal is damaged, and warn if this user may not read it."""
+        """Raise SurecountError if the journal is damaged, or if this user may not read it."""
         check_current(self.pipeline, journal := read_decided(self.pipeline))
         if journal.is_hidden:
-            self.on_note(
-                f"this user may not read {self.pipeline.journal_topics.journal}, so the backup lacks any recounts, "
-                "voids and closed periods; `surecount acls PIPELINE` prints the rights"
+            raise DeniedError(
+                f"this user may not read {self.pipeline.journal_topics.journal}, so the backup would lack any "
+                "recounts, voids and closed periods",
+                "`surecount acls PIPELINE` prints the rights",
             )
 
     def _journal_and_ends(self) -> tuple[Journal, dict[Job, dict[TopicPartition, int]]]:

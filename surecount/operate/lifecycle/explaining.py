@@ -19,7 +19,8 @@ from surecount.history.periods.bounds import checked_zone, parse_time
 from surecount.history.versions import History
 from surecount.model.config import Pipeline
 from surecount.model.spec import MAX_EVENT_TIME_MS
-from surecount.operate.lifecycle.clusters import current_pipeline, flink_url, with_zones
+from surecount.operate.lifecycle.clusters import cluster_if_any, current_pipeline, flink_url, with_zones
+from surecount.operate.lifecycle.unchecked import NO_LEDGER
 
 
 @dataclass(frozen=True)
@@ -53,6 +54,8 @@ def explained(
         present, question.aggregate, key=question.key, begin=question.begin, end=question.end, history=question.past,
         limit=request.limit, everything=request.read_all, on_progress=on_progress,
     )  # fmt: skip
+    if question.notes and cluster_if_any(directory, flink) is not None:
+        answer["unchecked"] = [NO_LEDGER]
     return answer | {"zone": question.zone, "notes": [*notes, *question.notes, *answer["notes"]]}
 
 

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 
 from surecount._util import clock
 from surecount._util.garbage import rare_garbage_collection
-from surecount.audit.books.differences import NAMED, Difference
+from surecount.audit.books.differences import Difference, most_named
 from surecount.audit.books.report import Report, ViewBooks
 from surecount.audit.proofs.view.books import (
     Adjusted,
@@ -139,13 +139,13 @@ class TableAudit:
             rows = MergedRows(file, self._pipeline.spec().sets_kept_ms)
             reading = self._read(opened, rows)
             contents, differing = reading.contents, rows.differences()
-            unlike = [_difference(contents.store, *one) for one in islice(differing, NAMED)]
+            unlike = [_difference(contents.store, *one) for one in islice(differing, most_named())]
             more = sum(1 for _ in differing)
         others = [*(_missing(one) for one in contents.missing if not one.is_before_start), *self._check_books(reading)]
         count = len(others) + len(unlike) + more
         books = ViewBooks(contents.store, contents.database, rows.compared, reading.since, count, rows.uncompared)
         return Report(
-            pipeline=self._pipeline.name, books=(), differences=(*unlike, *others[:NAMED]),
+            pipeline=self._pipeline.name, books=(), differences=(*unlike, *others[: most_named()]),
             difference_count=count, rejected_by_reason={}, notes=(), seconds=clock.monotonic() - began, views=(books,),
         )  # fmt: skip
 

@@ -7,7 +7,7 @@ import pytest
 from surecount.cluster.kafka.refusals import RefusedError
 from surecount.errors import SurecountError
 from surecount.operate.doctor.ask_kafka import clusters, or_unknown
-from surecount.operate.doctor.facts import Broken, Unknown
+from surecount.operate.doctor.facts import Broken, Hidden
 from tests.support.healthy_pipeline import RELAYED
 
 
@@ -21,7 +21,7 @@ def test_a_refusal_makes_a_fact_unknown_an_error_makes_it_broken_and_a_bug_is_no
     def fail(error: Exception) -> None:
         raise error
 
-    assert or_unknown(lambda: fail(RefusedError("no right", "grant it"))) == Unknown("no right")
+    assert or_unknown(lambda: fail(RefusedError("no right", "grant it"))) == Hidden("no right")
     assert or_unknown(lambda: fail(SurecountError("404"))) == Broken("404")
     with pytest.raises(KeyError):
         or_unknown(lambda: fail(KeyError()))

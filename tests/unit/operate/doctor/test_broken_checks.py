@@ -17,7 +17,7 @@ from surecount.errors import DeniedError, SurecountError
 from surecount.operate import doctor
 from surecount.operate.doctor import CHECKS, health, hiccups
 from surecount.operate.doctor.ask_kafka import or_unknown
-from surecount.operate.doctor.facts import Away, Broken, Flow, PartitionState, Unknown
+from surecount.operate.doctor.facts import Away, Broken, Flow, Hidden, PartitionState, Unknown
 from surecount.operate.doctor.findings import examine
 from tests.support.healthy_pipeline import FACTS, KAFKA, NOW, RELAYED, examined, job, kafka
 from tests.support.terminal import invoke
@@ -74,13 +74,13 @@ def test_a_job_that_reads_records_for_long_must_have_metrics_of_its_workers():
     assert examined("watermarks", job(flow=reading, started_ms=old_ms, restarted_ms=NOW - 9_000)).state == "unknown"
 
 
-@pytest.mark.parametrize(("code", "kind"), [(401, Unknown), (403, Unknown), (404, Broken), (500, Broken)])
+@pytest.mark.parametrize(("code", "kind"), [(401, Hidden), (403, Hidden), (404, Broken), (500, Broken)])
 def test_a_refusal_of_flinks_proxy_is_a_lacking_right(monkeypatch, code, kind):
     monkeypatch.setattr(rest, "_request", lambda *_, **__: SimpleNamespace(ok=False, status_code=code, text=""))
     assert type(or_unknown(Flink("http://127.0.0.1:1").settings)) is kind
 
 
-@pytest.mark.parametrize(("error", "kind"), [(PermissionError(13, "denied"), Unknown), (OSError(5, "I/O"), Broken)])
+@pytest.mark.parametrize(("error", "kind"), [(PermissionError(13, "denied"), Hidden), (OSError(5, "I/O"), Broken)])
 def test_a_forbidden_folder_is_a_lacking_right(monkeypatch, tmp_path, error, kind):
     def fail(*_, **__):
         raise error
@@ -114,7 +114,8 @@ def test_doctor_fails_for_a_check_that_stays_broken(run_doctor):
 
 def test_doctor_passes_after_a_hiccup_and_without_a_right(run_doctor):
     assert run_doctor({"spools": ERROR}, {"spools": ERROR}, {}, expect=0) == {}
-    assert run_doctor({"spools": Unknown("alice lacks Describe")}, expect=0) == {"spools": "unknown"}
+    assert run_doctor({"spools": Hidden("alice lacks Describe")}, expect=1) == {"spools": "broken"}
+    assert run_doctor({"spools": Unknown("it is too early")}, expect=0) == {"spools": "unknown"}
 
 
 def test_doctor_fails_while_the_cluster_of_a_pathway_is_down(run_doctor):
@@ -151,13 +152,16 @@ def test_status_has_no_problem_after_a_hiccup(bad_ledger, monkeypatch):
     assert [found.problems for found in health.of_jobs(flink)] == [()]
 
 
-@pytest.mark.parametrize(("error", "code"), [(SurecountError, 1), (DeniedError, 0)])
-def test_status_fails_if_an_error_hides_the_views(monkeypatch, error, code):
+@pytest.mark.parametrize(
+    ("error", "accept", "code"),
+    [(SurecountError, ("--accept", "unchecked"), 1), (DeniedError, (), 1), (DeniedError, ("--accept", "unchecked"), 0)],
+)
+def test_status_fails_if_an_error_hides_the_views(monkeypatch, error, accept, code):
     def fail(_):
         raise error("no list of groups")
 
     healthy = StackStatus(".surecount", True, True, None, None, None, (), ())
     monkeypatch.setattr(status, "Stack", lambda _: SimpleNamespace(status=lambda: healthy, kafka_as_admin=None))
     monkeypatch.setattr(health, "of_views", fail)
-    problems = json.loads(invoke("status", "--json", expect=code))["problems"]
+    problems = json.loads(invoke("status", "--json", *accept, expect=code))["problems"]
     assert problems == code * ["views were not checked: no list of groups"]

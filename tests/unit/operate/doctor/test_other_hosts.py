@@ -41,7 +41,7 @@ def test_a_broker_that_is_cut_off_is_named(monkeypatch, cut_off):
 def test_each_jobmanager_has_to_be_in_service(monkeypatch, code):
     answers = {FIRST: SimpleNamespace(status_code=200), SECOND: SimpleNamespace(status_code=code, reason="Busy")}
     monkeypatch.setattr(rest, "_request", lambda _, url, *__, **___: answers[url])
-    monkeypatch.setattr(health, "of_jobs", lambda _: [health.JobHealth("a", "shop.aggregate", "RUNNING", 0)])
+    monkeypatch.setattr(health, "of_jobs", lambda _, **__: [health.JobHealth("a", "shop.aggregate", "RUNNING", 0)])
     monkeypatch.setattr(lost_state, "of_cluster", lambda *_: [])
     problems = [f"the JobManager at {SECOND} is not in service: 503 Busy"] * (code == 503)
     arguments = ("status", "--flink", f"{FIRST},{SECOND}")
