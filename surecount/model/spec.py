@@ -6,6 +6,7 @@ imports neither Flink nor pydantic. docs/contracts/records.md says what each set
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from dataclasses import field as dataclass_field
@@ -154,6 +155,13 @@ class EventTime:
     def is_text(self) -> bool:
         """Whether the time is a text, and not a number of units since 1970."""
         return self.format is not None or self.unit in ("rfc3339", "iso8601")
+
+    @property
+    def is_date(self) -> bool:
+        """Whether the settings say that the time has neither a time of day nor an offset."""
+        if self.format is None:
+            return self.unit == "d"
+        return {*re.findall("%(.)", self.format)}.isdisjoint("HIzZ")
 
     @cached_property
     def field(self) -> Field | None:

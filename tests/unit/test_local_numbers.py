@@ -146,3 +146,11 @@ def test_a_schema_shows_a_time_that_needs_a_zone(declared, warns):
     for event_time, count in (({}, int(warns)), ({"zone": NEW_YORK}, 0)):
         spec = meter(event_time, NEW_YORK, **source).spec()
         assert len([*misfits(spec, [Schema("avro", schema)], "the schema")]) == count
+
+
+@pytest.mark.parametrize("days", [("2022-03-01", "2022-03-31"), ("01.03.2022", "31.03.2022")])
+def test_drafted_dates_follow_a_zone_that_the_windows_get_later(days):
+    values = [json.dumps({"customer": "ada", "cents": 5, "date": day}).encode() for day in days]
+    content = tomllib.loads(drafted(values, None))
+    content["aggregate"][0]["zone"] = NEW_YORK
+    assert read(config.parse(content, "t.toml"), values, times=True)[0] == instant(ms("2022-03-01T00:00"), NEW_YORK)

@@ -71,6 +71,13 @@ class Times:
         return sum(self.column.counts[value] for value in self.ms)
 
     @property
+    def are_dates(self) -> bool:
+        """Whether the values have neither a time of day nor an offset."""
+        if self.style.format is None and self.style.unit == "iso8601":
+            return all(len(text_of(value)) == len("2026-01-31") for value in self.ms)
+        return self.style.is_date
+
+    @property
     def are_midnights(self) -> bool:
         """Whether there are times on several days, and all are at midnight in UTC."""
         return len(self.ms) > 1 and not any(ms % DAY_MS for ms in self.ms.values())

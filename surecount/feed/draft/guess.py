@@ -187,7 +187,9 @@ class _Guess:
         times = event_time.only(found[0])
         column, style = times.column, times.style
         self.draft.times.add(column)
-        settings = {**_style(style.format, style.unit), **({"zone": style.zone} if style.zone else {})}
+        # Without a zone of their own, dates follow a later change of the windows' zone.
+        has_own_zone = style.zone and not (times.are_dates and style.zone == (wishes.zone or "UTC"))
+        settings = {**_style(style.format, style.unit), **({"zone": style.zone} if has_own_zone else {})}
         settings |= {"zone_name": True} if style.zone_name else {}
         used = self._use(column, "event time", {} if column.is_instant else settings, times.needs_lenient)
         source.settings["event_time"] = used if isinstance(used, dict) else {"field": used}
@@ -197,7 +199,7 @@ class _Guess:
             source.remark("event_time", f"{pair[1].name} has the time of day, and is not read: records count at 00:00.")
         if is_utc_by_format:
             source.remark("event_time", "The times of a W3C log are in UTC.")
-        elif style.zone and wishes.zone is None:
+        elif has_own_zone and wishes.zone is None:
             source.remark("event_time", "Assumed: times without an offset are in UTC. If not, change zone.")
             if named := table_options.zone_beside(column, self._columns, self._sample.reading):
                 source.warn(
@@ -229,7 +231,7 @@ class _Guess:
     def _check_local_times(self, times: Times) -> None:
         """Warn of values that are read as UTC but may be dates or local times, if the windows have a zone."""
         column, zone = times.column, self._wishes.zone
-        if zone is None or zone == "UTC" or times.style.zone or column.is_instant:
+        if zone is None or zone == "UTC" or times.style.zone or column.is_instant or times.are_dates:
             return
         if times.style.is_text:
             if times.are_midnights or column.is_local_time:

@@ -216,9 +216,7 @@ class EventTimeField(Placed):
     @property
     def is_date(self) -> bool:
         """Whether the settings say that it has neither a time of day nor an offset."""
-        if self.format is None:
-            return self.unit == "d"
-        return {*re.findall("%(.)", self.format)}.isdisjoint("HIzZ")
+        return specs.EventTime(unit=self.unit, format=self.format).is_date
 
     @property
     def follows_windows(self) -> bool:

@@ -57,7 +57,7 @@ def test_a_table_gets_exact_decimals_and_a_comment_on_each_assumption(drafted):
         ("2024-03-01 10:00+0530", {"unit": "iso8601"}),
         ("01/Mar/2024:10:00:00 +0100", {"format": "%d/%b/%Y:%H:%M:%S %z"}),
         ("3/13/2024 1:05 PM", {"format": "%m/%d/%Y %I:%M %p", "zone": "UTC"}),
-        ("01.03.2024", {"format": "%d.%m.%Y", "zone": "UTC"}),
+        ("01.03.2024", {"format": "%d.%m.%Y"}),
     ],
 )
 def test_the_ways_to_write_a_time(drafted, value, settings):
