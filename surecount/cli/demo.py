@@ -10,6 +10,7 @@ import threading
 import tomllib
 from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext
+from dataclasses import replace
 from pathlib import Path
 from typing import Annotated
 
@@ -166,7 +167,7 @@ def _run(stack: Stack, pipeline: Pipeline, flink: Flink, seconds: int) -> None:
 
 def _generate(pipeline: Pipeline, options: Options, failures: list[BaseException]) -> None:
     try:
-        generate(pipeline, options, lambda _: None)
+        generate(pipeline, replace(options, marks=True), lambda _: None)
     except SurecountError as error:
         failures.append(error)
 

@@ -9,9 +9,12 @@ import typer
 
 from surecount.cli import schema_options as schemas
 from surecount.cli.console import AsJson, PipelineFile, out, parsed_option, print_json, progress
+from surecount.errors import SurecountError
 from surecount.feed.encoders.encoder import Writing
 from surecount.feed.generator import generate as generating
 from surecount.feed.generator.options import Options, parse_start
+from surecount.feed.generator.real_records import REAL_RECORDS
+from surecount.model import config
 from surecount.model.config import parse_duration
 from surecount.operate.lifecycle import opening
 
@@ -34,6 +37,9 @@ def generate(
     huge: Annotated[bool, typer.Option(help="Add values of 5 MB to the bad records.")] = False,
     pathway: Annotated[str | None, typer.Option(help="Send on this pathway only; default: on all.")] = None,
     skew: Annotated[str, typer.Option(help="Shift the clocks of two producers in three by this time.")] = "0 s",
+    accept: Annotated[
+        list[str] | None, typer.Option(metavar="CODE", help="Override the refusal with this code.")
+    ] = None,
     as_json: AsJson = False,
     subject: schemas.Subject = None,
     message: schemas.Message = None,
@@ -42,14 +48,19 @@ def generate(
     """Send generated events, and print their expected results.
 
     Missing source topics are created. The expected results are the count and measures of each full window.
+
+    A topic with records that it has not generated is refused, with exit code 1. The code for --accept is real_records.
     """
     loaded = opening.load(pipeline)
+    if unknown := {*(accept or ())} - {REAL_RECORDS}:
+        raise SurecountError(f"--accept {min(unknown)}: no such code", f"the only one is {REAL_RECORDS}")
+    loaded = config.load(pipeline)
     options = Options(
         events=events, keys=keys, rate=rate, seed=seed, late=late, bad=bad, duplicates=duplicates,
         disorder_ms=parsed_option("--disorder", parse_duration, disorder),
         skew_ms=parsed_option("--skew", parse_duration, skew), partitions=partitions,
         per_window=per_window, huge=huge, pathway=pathway, start_ms=parse_start(start_at) if start_at else None,
-        writing=Writing(subject, message, register),
+        writing=Writing(subject, message, register), marks=True, refuses_real=not accept,
     )  # fmt: skip
     with progress("events", events) as bar:
         summary = generating.generate(loaded, options, bar)

@@ -22,7 +22,7 @@ from surecount.engine.decoding.samples import Sample as RawRecord
 from surecount.errors import SurecountError
 from surecount.feed.draft import sample as samples
 from surecount.feed.draft import text
-from surecount.feed.draft.guess import WARNING, Wishes, guess
+from surecount.feed.draft.guess import REPEATED_IDS, WARNING, Wishes, guess
 from surecount.feed.draft.sample import Sample
 from surecount.feed.send.reading import Reading
 from surecount.model import config
@@ -67,6 +67,9 @@ def new(
     event_id: Annotated[
         list[str] | None, _choice("--event-id", "FIELD", "Remove duplicates by this field. Repeatable.")
     ] = None,
+    accept: Annotated[
+        list[str] | None, _choice("--accept", "CODE", f"With {REPEATED_IDS}: count records that repeat an id.")
+    ] = None,
     reading: Reading,
     registry: Annotated[str | None, _login("--registry", "URL", "Read the topic's schemas from this registry.")] = None,
     username: Annotated[
@@ -96,7 +99,8 @@ def new(
     """
     config.check_name(name)
     keys = () if no_key else tuple(key) if key else None
-    wishes = Wishes(time, time_format, zone, keys, tuple(sums) if sums else None, window, tuple(event_id or ()))
+    summed, ids = tuple(sums) if sums else None, tuple(event_id or ())
+    wishes = Wishes(time, time_format, zone, keys, summed, window, ids, counts_repeats=bool(accept))
     known = _registry(
         url=registry, username=username, password_file=password_file, password_env=password_env, ca_file=ca_file,
         token_file=token_file, cert_file=cert_file, key_file=key_file,
@@ -104,6 +108,7 @@ def new(
     for is_wrong, message, hint in (
         (file and topic, "--from and --from-topic: two samples", "choose one"),
         (known and not topic, "--registry is for the records of a topic", "add --from-topic TOPIC"),
+        ({*(accept or ())} - {REPEATED_IDS}, "--accept: no such code", f"the only one is {REPEATED_IDS}"),
         (key and no_key, "--key and --no-key exclude each other", "choose one"),
         (not file and reading != Reading(), f"{str(reading).strip()} is for reading a file", "add --from FILE"),
         (not (file or topic) and (servers or wishes != Wishes()), "these options need a sample", "add --from FILE"),

@@ -106,13 +106,12 @@ def test_a_schema_that_was_hidden_is_named_and_its_record_replayed(registry, sim
     run.command("audit")
 
 
-def test_send_warns_of_a_doubtful_line_until_an_option_says_what_it_is(simulate, tmp_path):
+def test_send_refuses_a_doubtful_line_until_an_option_says_what_it_is(simulate, tmp_path):
     (file := tmp_path / "a.csv").write_text("k,n\na,1\nproduct,stock\nb,500\n")
     meter, words = simulate(PIPELINE), ("send", str(file), "--json", "--partitions", "1")
-    done = meter.attempt(*words)
-    assert "a.csv: line 3 is read as a row, but looks like the header" in done.err
-    assert (done.code, json.loads(done.out)["records"], len(json.loads(done.out)["warnings"])) == (0, 3, 1)
-    summary = json.loads(meter.attempt(*words, "--again", "--skip-lines", "3-").out)
+    assert "a.csv: line 3 looks like the header" in meter.command(*words, expect=1)
+    assert not meter.world.kafka.records("shop.in")
+    summary = json.loads(meter.attempt(*words, "--skip-lines", "3-").out)
     assert "warnings" not in summary
     assert (summary["records"], summary["lines"]["skipped"]) == (1, 2)
 

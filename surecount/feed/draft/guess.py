@@ -25,6 +25,8 @@ from surecount.model.config.fields import EventTimeField
 from surecount.model.config.names import FieldPath
 
 WARNING = "Warning:"
+REPEATED_IDS = "repeated_ids"
+"""The code with which ``--accept`` says that records count although they repeat an id."""
 
 _MINUTE, _HOUR, _DAY = 60_000, 3_600_000, 86_400_000
 _ROUND_MS = (5_000, _MINUTE, 10 * _MINUTE, _HOUR, *(days * _DAY for days in (1, 2, 7, 30, 90, 365, 400)))
@@ -45,6 +47,7 @@ class Wishes:
     sums: tuple[str, ...] | None = None
     window: str | None = None
     event_id: tuple[str, ...] = ()
+    counts_repeats: bool = False
 
 
 @dataclass
@@ -300,7 +303,7 @@ class _Guess:
                 ids = [self._by_name[name] for name in ("source", "id") if name in self._by_name]
             else:
                 ids = [one for one in complete.values() if one.words == ["event", "id"]][:1]
-                ids = [*filter(self._identifies, ids)]
+                ids = [*filter(self._identifies, ids)] or self._id_of_copies()
             if ids:
                 self._source.remark("event_id", f"Assumed: records with the same {_names(ids)} are one event.")
         for column in ids:
@@ -309,6 +312,10 @@ class _Guess:
                 self._source.remark("event_id", f"Records without {column.name} are rejected: {column.nulls:,}.")
             self._source.settings.setdefault("event_id", []).append(self._use(column, "event id", settings, is_lenient))
         return ids
+
+    def _id_of_copies(self) -> list[Column]:
+        field = None if self._wishes.counts_repeats else sum_checks.id_of_copies(self._unused(), self._sample.columns)
+        return [field] if field else []
 
     def _check_sums(self, sums: list[Column], keys: list[Column], ids: list[Column], times: Times | None) -> None:
         """Say what in the sample speaks against adding up all records. Only the user knows what it means."""
@@ -320,8 +327,15 @@ class _Guess:
             self._aggregate.warn("sum", text)
         fields = [column for column in self._columns if column not in (*ids, *sums, *self._refuted_ids)]
         repeated = sum_checks.repeated_ids(fields, ids, keys, sums, times.column if times else None)
-        for text in repeated:
-            self._source.remark("topics", text)
+        for repeat in repeated:
+            if repeat.may_be_event_id and not ids and not self._wishes.counts_repeats:
+                raise SurecountError(
+                    f"{self._sample.name}: {repeat.fact}, and would count again",
+                    f"if they are copies, give `--event-id {shlex.quote(repeat.field.name)}`; if each is an event, "
+                    f"give `--accept {REPEATED_IDS}`",
+                    exit_code=1,
+                )
+            self._source.remark("topics", repeat.text)
         if not (ids or repeated):
             self._note_equal_records()
         for text in row_checks.taking_back(sums, keys, self._unused()):
@@ -452,7 +466,7 @@ class _Guess:
             if settings.get("type") == "float" and column.declared_kind != "float":
                 aggregate.remark("sum", f"Assumed: {column.name} holds doubles. For money, use decimal with round.")
         if has_guessed_scale:
-            aggregate.remark("sum", "Each scale is the most decimals in the sample. A value with more is rejected.")
+            aggregate.remark("sum", "Each scale leaves room for more decimals than the sample has.")
         return sums
 
     def _window(self, times: Times | None) -> int:

@@ -33,6 +33,9 @@ _MOST_AMOUNTS = 6
 _MOST_OTHER_NUMBERS = 3
 _LONG_ID = 10**14
 _LARGEST_SCALE = 18
+_SPARE_DECIMALS = 4
+_FEWEST_DECIMALS = 6
+_SPARE_DIGITS = 10
 _DOUBLE_DIGITS = 16
 _EXACT = Context(prec=1_000)
 
@@ -117,12 +120,19 @@ def sum_settings(column: Column, *, is_whole: bool) -> tuple[dict[str, Any], boo
         settings = {"type": "float"}
         is_lenient = any(isinstance(value, str) for value in column.numbers)
     elif column.scale or column.declared_kind == "decimal":
-        settings, is_lenient = {"type": "decimal", "scale": column.scale}, False
+        settings, is_lenient = {"type": "decimal", "scale": _with_room(column.scale, digits)}, False
     else:
         is_lenient = not all(isinstance(value, bytes) and value.lstrip(b"-").isdigit() for value in column.numbers)
     has_empty = "" in column.counts
     settings |= {"type": "decimal", "base64": True} if column.is_base64 else {}
     return settings | ({"optional": True} if has_empty else _if_absent(column)), is_lenient or has_empty
+
+
+def _with_room(scale: int, digits: int) -> int:
+    """The scale for a sample with so many decimals, and digits in all. Later values may have more of both."""
+    wanted = max(scale + _SPARE_DECIMALS, _FEWEST_DECIMALS)
+    possible = scale + max(0, MAX_DIGITS - digits - _SPARE_DIGITS)
+    return min(wanted, possible)
 
 
 def _if_absent(column: Column) -> dict[str, Any]:

@@ -76,12 +76,15 @@ def of_file(file: Path | None, reading: Reading) -> Sample:
     with opened(file) as raw, form_of(raw, reading, Expected()) as (form, content):
         sample = _of_form(form, reading)
         if not sample.is_table:
+            form.refuse_doubts()
             return sample
         for complete in (table_options.with_dates, partial(table_options.completed, delimiter=form.delimiter)):
             better, notes = complete(sample.columns, sample.reading)
             if notes:
                 with form_of(content, better, Expected()) as (again, _):
                     sample = replace(_of_form(again, better), notes=(*sample.notes, *notes))
+                    form = again
+        form.refuse_doubts()
         return sample
 
 

@@ -7,6 +7,7 @@ import shlex
 from collections.abc import Iterator, Sequence
 from decimal import Decimal
 from itertools import combinations
+from typing import NamedTuple
 
 from surecount._util.wording import plural
 from surecount.feed.draft import measures
@@ -25,6 +26,27 @@ _GLUED_ID_NAME = re.compile(f"({_OF_EVENTS})id")
 _EVENT_ID_PATH = re.compile(rf"(?i)({_OF_EVENTS})[\W_]?id$")
 _WEAK_ID_WORDS = {"key", "no", "nr", "number", "ref", "reference", "hash", "token"}
 _UUID = re.compile(r"(?i)[0-9a-f]{8}(-?[0-9a-f]{4}){3}-?[0-9a-f]{12}")
+
+
+class RepeatedId(NamedTuple):
+    """A remark on a field like an id. It ``may_be_event_id`` by its name, and since most repeats look like copies."""
+
+    field: Column
+    fact: str
+    text: str
+    may_be_event_id: bool
+
+
+def id_of_copies(fields: Sequence[Column], all_fields: Sequence[Column]) -> Column | None:
+    """Return a field that is named like an event's id, and repeats only in records that are equal in all fields."""
+    named = [field for field in fields if _is_like_an_id(field) and _may_name_events(field, ()) and not field.nulls]
+    for field in sorted(named, key=lambda field: field.name.lower() != "id"):
+        repeats = _repeats(field, None)
+        if not repeats or "" in field.counts:
+            continue
+        if all(other.by_row.get(first) == other.by_row.get(row) for other in all_fields for first, row in repeats):
+            return field
+    return None
 
 
 def counters(
@@ -73,7 +95,7 @@ def repeated_ids(
     keys: Sequence[Column],
     sums: Sequence[Column],
     time: Column | None,
-) -> list[str]:
+) -> list[RepeatedId]:
     """Return a remark for each field that is like an id, and has a value in several records that count."""
     counted = _first_of_each(event_id) if event_id else None
     remarks = []
@@ -94,10 +116,10 @@ def repeated_ids(
             hint = f"If they are copies, give {option}."
             if 2 * unlike >= len(repeats):
                 hint = f"These are no copies: {option} would count only the first of each."
-            remarks.append(
-                f"{plural(len(repeats), 'records repeat', of=field.total)} a value of {field.name}{differing}. "
-                f"Assumed: all count. {hint}"
-            )
+            fact = f"{plural(len(repeats), 'records repeat', of=field.total)} a value of {field.name}{differing}"
+            may_be_event_id = 2 * unlike < len(repeats) and has_small_groups and not measures.names_a_party(field)
+            may_be_event_id |= 2 * unlike < len(repeats) and bool(_EVENT_ID_PATH.search(field.name))
+            remarks.append(RepeatedId(field, fact, f"{fact}. Assumed: all count. {hint}", may_be_event_id))
     return remarks[:_MOST_REMARKS]
 
 

@@ -29,6 +29,7 @@ from surecount.feed.generator.filtered import Filtered
 from surecount.feed.generator.layout import Layout
 from surecount.feed.generator.options import Options, parse_start
 from surecount.feed.generator.plan import Plan
+from surecount.feed.generator.real_records import refuse_real_records
 from surecount.feed.generator.rows import Batch, Batches, Headers, PathwayTopics, Row
 from surecount.feed.generator.stream import COPY, LATE, ON_TIME, Records, stream
 from surecount.feed.generator.tally import Tally
@@ -125,6 +126,8 @@ def generate(
     encoder = schemas.encoder_for(pipeline, options)
     run = schemas.plan_for(pipeline, options, now_ms, encoder)
     raw = [(pathway, _raw_topics(pipeline, pathway, options.partitions)) for pathway in pathways]
+    for pathway, found in raw if options.refuses_real else ():
+        refuse_real_records(pipeline, pathway, found)
     if any(one.place.kind == "partition" for one in run.spec.used):
         fewest = min(topic.partitions for _, found in raw for topic in found)
         run = schemas.plan_for(pipeline, replace(options, partitions=fewest), now_ms, encoder)

@@ -34,6 +34,8 @@ class Options:
       event times.
     - ``spool``: send to the spool at this address, instead of to Kafka.
     - ``writing``: which schema of a registry to write with.
+    - ``marks``: give each record a header by which a later run knows it as generated.
+    - ``refuses_real``: refuse topics that have a record without that header.
     """
 
     events: int
@@ -53,6 +55,8 @@ class Options:
     spool: str | None = None
     pace_ms: int = 10
     writing: Writing = field(default_factory=Writing)
+    marks: bool = False
+    refuses_real: bool = False
 
     def __post_init__(self) -> None:
         _within("--events", self.events, 1, MAX_EVENTS)

@@ -14,6 +14,7 @@ from surecount.feed.generator import bad, schemas
 from surecount.feed.generator.layout import Layout
 from surecount.feed.generator.options import Options
 from surecount.feed.generator.plan import Ints
+from surecount.feed.generator.real_records import MARK
 from surecount.feed.generator.stream import Records
 from surecount.model.config import Pipeline
 from surecount.model.spec import Place
@@ -34,7 +35,7 @@ _MAX_BEFORE_MS = 180 * 86_400_000
 class Batch:
     """Records in the order of sending, as columns of the same length; ``number`` is the number of the key.
 
-    There are ``headers``, ``topics`` and ``partitions`` only if the pipeline reads them.
+    There are ``headers``, ``topics`` and ``partitions`` only if the pipeline reads them, or the records are marked.
     """
 
     number: Ints
@@ -62,6 +63,7 @@ class Batches:
         self._kinds = kinds
         self._seed = options.seed
         self._skew_ms = options.skew_ms
+        self._marks = options.marks
         self._time_is_kafkas = pipeline.source.event_time == "kafka"
         self._before_ms = min(pipeline.source.max_ahead, _MAX_BEFORE_MS)
 
@@ -81,7 +83,9 @@ class Batches:
             keys=self._layout.keys(records.event),
             timestamps=self._timestamps(records).tolist(),
         )
-        return self._with_envelopes(batch, records) if self._layout.has_envelopes else batch
+        if self._layout.has_envelopes:
+            batch = self._with_envelopes(batch, records)
+        return _marked(batch) if self._marks else batch
 
     def _with_envelopes(self, batch: Batch, records: Records) -> Batch:
         envelopes = self._layout.envelopes(records.event)
@@ -111,6 +115,13 @@ class Batches:
             return 0
         off = (records.event % self._layout.plan.keys % 3 - 1) * self._skew_ms
         return clock.now_ms() + off
+
+
+def _marked(batch: Batch) -> Batch:
+    mark: Headers = [(MARK, b"")]
+    if batch.headers is None:
+        return replace(batch, headers=[mark] * len(batch.values))
+    return replace(batch, headers=[own + mark for own in batch.headers])
 
 
 class PathwayTopics:

@@ -40,7 +40,7 @@ _FOREIGN = (
 _DECODER = json.JSONDecoder(parse_int=len, parse_float=len)
 _ONLY_RETURNS = (
     "it has carriage returns and no line feed, so all of it is one record\n"
-    "  → if its lines are records, replace each carriage return with a line feed"
+    "  → if its lines are records, replace each carriage return with a line feed; if not, give `--format lines`"
 )
 _JUDGED_LINES = 1_000
 _RARE_DELIMITERS = " :~^\x01\x1f"
@@ -67,9 +67,9 @@ class Form:
     """The form of a file.
 
     ``description`` is for people. ``convert`` reads the file from its start. If ``is_plain``, its lines are the file's
-    own bytes. Once a table is converted, ``tally`` has the number of its lines of each kind, and ``warnings`` name
-    the lines that may be something else. ``utc_column`` has times that the format defines as UTC, without an offset.
-    ``assumes_utf8`` is set for JSON Lines whose encoding nothing names.
+    own bytes. Once a table is converted, ``tally`` has the number of its lines of each kind, and ``doubts`` name
+    the lines that may be something else. ``warnings`` are about an option that was given. ``utc_column`` has times
+    that the format defines as UTC, without an offset. ``assumes_utf8`` is for JSON Lines of no named encoding.
     """
 
     name: str
@@ -78,6 +78,7 @@ class Form:
     convert: Callable[[], Iterator[bytes]]
     is_plain: bool = False
     tally: Counter[str] | None = None
+    doubts: Sequence[str] = ()
     warnings: Sequence[str] = ()
     utc_column: str | None = None
     delimiter: str | None = None
@@ -87,6 +88,13 @@ class Form:
         """Yield a line for each record; blank lines are no records. Raises SurecountError for what cannot be read."""
         with naming(self.name):
             yield from self.convert()
+
+    def refuse_doubts(self) -> None:
+        """Raise SurecountError, with exit code 1, if the lines that were converted have left a doubt."""
+        if self.doubts:
+            *earlier, last = (f"{self.name}: {doubt}" for doubt in self.doubts)
+            message, _, hint = last.partition("\n  → ")
+            raise SurecountError("\n".join([*earlier, message]), hint, exit_code=1)
 
     def checking_encoding(self, lines: Iterable[bytes | None]) -> Iterator[bytes | None]:
         """Yield all its lines. After the last one, raise SurecountError if they are not the UTF-8 that was assumed."""
@@ -201,7 +209,8 @@ class _Detection:
         form = self._made("lines", ["lines"], lambda: unpack.lines(unpack.utf8(self._blocks(), self._encoding)))
         form = replace(form, assumes_utf8=assumes_utf8)
         text = self._sample.strip()
-        return replace(form, warnings=[_ONLY_RETURNS]) if "\r" in text and "\n" not in self._sample else form
+        is_one_line = "\r" in text and "\n" not in self._sample
+        return replace(form, doubts=[_ONLY_RETURNS]) if is_one_line and self._reading.format is None else form
 
     def _binary(self, kind: Format, stack: ExitStack) -> Form:
         from surecount.feed.send import avro_files, parquet  # Arrow takes long to import
@@ -257,9 +266,9 @@ class _Detection:
             return None
         words = [f"CSV with {table_layout.DELIMITERS.get(layout.delimiter, repr(layout.delimiter))}"]
         words += [f"the header in line {layout.title + 1:,}"] if layout.title else []
-        warnings: list[str] = []
-        form = self._made("csv", words, lambda: tables.lines(self._texts(), layout, self._reading, tally, warnings))
-        return replace(form, tally=tally, warnings=warnings, delimiter=layout.delimiter)
+        doubts: list[str] = []
+        form = self._made("csv", words, lambda: tables.lines(self._texts(), layout, self._reading, tally, doubts))
+        return replace(form, tally=tally, doubts=doubts, warnings=layout.warnings, delimiter=layout.delimiter)
 
     def _unknown(self) -> Form:
         # A first line that is longer than the sample tells nothing about the others.

@@ -77,8 +77,8 @@ class Summary:
     """The committed part of an input: the number of records and ``bytes``, and the ``position`` of its end.
 
     ``read_as`` describes an input that was converted to lines; the bytes are then those of the lines.
-    ``lines`` accounts for all lines of a table, also those that were sent before. ``warnings`` name those that
-    may be something else than they were taken for.
+    ``lines`` accounts for all lines of a table, also those that were sent before. ``warnings`` are about
+    what an option has made of it.
     """
 
     topic: str

@@ -32,7 +32,7 @@ class Source:
     tally: dict[str, int] | None = None
     """The number of a table's lines of each kind."""
     warnings: tuple[str, ...] = ()
-    """Doubts about lines of a table, each with the option that settles it."""
+    """About what an option makes of a table."""
     content: Content | None = None
     """All its records. None for lines that are sent as they arrive, which can be read only once."""
     convert: Callable[[], Iterator[bytes]] | None = None
@@ -60,7 +60,7 @@ def form_of(raw: Input, reading: Reading, expected: Expected) -> Iterator[tuple[
 
 @contextmanager
 def checked(raw: Input, reading: Reading, expected: Expected, on_step: OnStep = no_step) -> Iterator[Source]:
-    """Yield the lines of an input. Raises SurecountError if any part of it cannot be read.
+    """Yield the lines of an input. Raises SurecountError if any part of it cannot be read, or not without a doubt.
 
     A file is read once to its end, before its lines are. A broken one of its plain lines becomes a reject.
     """
@@ -73,6 +73,7 @@ def checked(raw: Input, reading: Reading, expected: Expected, on_step: OnStep = 
         on_step(f"reading {raw.name} to its end before anything is sent; only plain lines are sent as they arrive")
     with form_of(raw, reading, expected) as (form, file):
         if form.is_plain:
+            form.refuse_doubts()
             os.lseek(file.fd, 0, os.SEEK_SET)
             content = Content().followed_by(form.checking_encoding(file.lines(LONGEST)))
             os.lseek(file.fd, 0, os.SEEK_SET)
@@ -89,6 +90,7 @@ def checked(raw: Input, reading: Reading, expected: Expected, on_step: OnStep = 
                 yield line
 
         content = Content().followed_by(form.checking_encoding(measured()))
+        form.refuse_doubts()
         tally = None if form.tally is None else {**form.tally}
         converted = Converted(raw.name, form.lines(), size)
         yield Source(converted, form.format, form.description, tally, _warnings(form), content, form.lines)

@@ -44,7 +44,8 @@ class Layout:
     - ``has_quotes``: quotes enclose cells; otherwise they are characters like any other
     - ``quotes_texts``: every text has quotes, so that :data:`BARE_NULLS` are no texts
     - ``trims``: blanks around a cell, also outside of its quotes, are no part of it
-    - ``warnings``: doubts about the lines that are skipped, and about rows that are short
+    - ``doubts``: about the lines that are skipped, and about rows that are short
+    - ``warnings``: about what an option makes of the names
     - ``header_cells``: the number of the header's cells, with the empty ones at its end
     - ``short_rows``: what the first rows show about ``--short-rows``
     """
@@ -57,6 +58,7 @@ class Layout:
     has_quotes: bool = True
     quotes_texts: bool = False
     trims: bool = False
+    doubts: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
     header_cells: int = field(default=0, compare=False)
     short_rows: ShortRows = field(default=ShortRows(), compare=False)
@@ -165,7 +167,7 @@ def find(lines: Sequence[str], reading: Reading, suffix: str, *, is_table: bool)
                 "choose " + " or ".join(str(Reading(delimiter=layout.delimiter)).strip() for layout in chosen),
             )
         layout = (tabs or chosen)[0]
-        layout = replace(layout, warnings=_warnings_of_title(layout, rows[layout.delimiter][1]))
+        layout = replace(layout, doubts=_doubts_of_title(layout, rows[layout.delimiter][1]))
         layout = _with_short_rows(layout, rows[layout.delimiter][1], reading)
         return _with_style(layout, lines, rows[layout.delimiter][1])
     for _, found in rows.values():
@@ -187,7 +189,7 @@ def _fitting(layout: Layout, rows: list[_Row], reading: Reading) -> Iterator[boo
 
 
 def _with_short_rows(layout: Layout, rows: list[_Row], reading: Reading) -> Layout:
-    """Try ``--short-rows`` on the rows up to a further header. If it is given and misreads them, add a warning."""
+    """Try ``--short-rows`` on the rows up to a further header. If it is given and misreads them, say so."""
     below = (row for row in rows if row.start >= layout.skipped and row.width)
     own = takewhile(lambda row: not are_alike(layout.names, row.cells), below)
     short = short_rows.tried(layout.names, {row.start + 1: row.cells for row in own})
@@ -197,17 +199,17 @@ def _with_short_rows(layout: Layout, rows: list[_Row], reading: Reading) -> Layo
             f"each row lacks one cell, and {layout.names[0]!r} is read as the name of its first\n"
             f"  → if it is no name, all names are shifted: give {short.without_marker(layout.title + 1)}"
         )
-    elif reading.short_rows and short.shifted and short.shifted not in LineNumbers(reading.keep_lines):
-        warning = (
+        return replace(layout, warnings=(warning,))
+    if reading.short_rows and short.shifted and short.shifted not in LineNumbers(reading.keep_lines):
+        doubt = (
             f"line {short.shifted:,} seems to lack a cell before its last, so its values are under the wrong names\n"
-            f"  → add the missing cells where they belong; --keep-lines {short.shifted} ends this warning"
+            f"  → add the missing cells where they belong; if it is right, give `--keep-lines {short.shifted}`"
         )
-    else:
-        return layout
-    return replace(layout, warnings=(*layout.warnings, warning))
+        return replace(layout, doubts=(*layout.doubts, doubt))
+    return layout
 
 
-def _warnings_of_title(layout: Layout, rows: list[_Row]) -> tuple[str, ...]:
+def _doubts_of_title(layout: Layout, rows: list[_Row]) -> tuple[str, ...]:
     title = [row for row in rows if row.end <= layout.title and row.width > 1]
     first = next(_rows_among(title, {*map(str.casefold, layout.names)}), None)
     if first is None:
@@ -215,7 +217,7 @@ def _warnings_of_title(layout: Layout, rows: list[_Row]) -> tuple[str, ...]:
     header = layout.title + 1
     return (
         f"line {first.start + 1:,} looks like a row, but is skipped as a title above the header in line {header:,}\n"
-        f"  → if these are two tables, split the file; --header-line {header} ends this warning",
+        f"  → if these are two tables, split the file; if it is a title, give `--header-line {header}`",
     )
 
 

@@ -17,7 +17,7 @@ from surecount._util.wording import plural
 from surecount.feed.send import formatted_numbers
 from surecount.feed.send.reading import LONGEST, LineNumbers, Reading, UnreadableError, repeated, too_long
 from surecount.feed.send.table_layout import BARE_NULLS, DELIMITERS, Layout, are_alike, names_of
-from surecount.feed.send.totals import LastRowCheck
+from surecount.feed.send.totals import TotalsCheck
 
 # Digits with three dots and no comma may be an IP address.
 COMMA_NUMBER = re.compile(
@@ -31,10 +31,9 @@ _NO_NAME = re.compile(
     r"(?i)\W*|#?n/?a|na[nt]|null|none|nil|\\N|#.*[!?]|(unknown|undefined|missing|invalid|bad|not)\b.*"
 )
 _RECENT_ROWS = 50
-_MOST_WARNINGS = 10
+_MOST_DOUBTS = 10
 _DAY = r"\d{1,4}[-/.]\w{1,3}[-/.]\d{2,4}"
 _TWO_DATES = re.compile(rf"({_DAY}.{{0,30}}?)(?: (?:[-–~]|[a-z]{{1,5}}|as of) |/){_DAY}.{{0,30}}")
-_TIME = re.compile(rf"\s*({_DAY}|\d{{8,}}(\.\d+)?\s*$)")
 _Cells = dict[str, str | None]
 _TO_POINT = str.maketrans(",", ".", ". \xa0\u202f")
 
@@ -59,13 +58,12 @@ def lines(
     layout: Layout,
     reading: Reading,
     tally: Counter[str] | None = None,
-    warnings: list[str] | None = None,
+    listed_doubts: list[str] | None = None,
 ) -> Iterator[bytes]:
     """Yield each row as a line of JSON, and a blank line for an empty row or a further header.
 
-    ``tally`` gets the number of lines of each kind: record, header, title, blank and skipped. ``warnings`` gets the
-    doubts about lines that may be something else. Raises UnreadableError for a row that does not fit the header, and
-    for a last row of totals that is no record.
+    ``tally`` gets the number of lines of each kind: record, header, title, blank and skipped. ``listed_doubts`` gets
+    the lines that may be something else. Raises UnreadableError for a row that does not fit the header.
     """
     tally = Counter() if tally is None else tally
     tally.clear()
@@ -77,12 +75,13 @@ def lines(
     before: list[str] = []
     last: list[str] = []
     last_number = 0
-    kept, sums = LineNumbers(reading.keep_lines), LastRowCheck()
-    doubts = _Doubts([] if warnings is None else warnings, layout.warnings, kept)
+    kept, sums = LineNumbers(reading.keep_lines), TotalsCheck()
+    doubts = _Doubts([] if listed_doubts is None else listed_doubts, layout.doubts, kept)
     other_tables = _OtherTables(layout.delimiter, nulls, doubts)
     for number, written, cells in _rows(texts, layout, LineNumbers(reading.skip_lines) if reading.skip_lines else ()):
         if cells is None:
             tally["skipped"] += 1
+            sums.skip()
             yield b"\n"
             continue
         kind = "blank" if not "".join(cells).strip() else "header" if _is_header(cells, names) else "record"
@@ -95,7 +94,7 @@ def lines(
         if kind != "record":
             if kind == "header":
                 _check_totals(last_number, last, before, sums, doubts)
-                sums = LastRowCheck()
+                sums = TotalsCheck()
             yield b"\n"
             continue
         if (len(cells) < width and not reading.short_rows) or (len(cells) > width and "".join(cells[width:]).strip()):
@@ -112,9 +111,8 @@ def lines(
         if special is not None:
             row = special.added(row, as_read, number)
         line = orjson.dumps(row, option=orjson.OPT_APPEND_NEWLINE)
-        sums.add(number, row, len(line))
+        sums.add(number, row, written[0], is_kept=bool(reading.keep_lines) and number in kept)
         yield line
-    _refuse_totals(last_number, last, before, kept)
     _check_totals(last_number, last, before, sums, doubts)
     if special is not None and last:
         special.check_seen(names)
@@ -131,22 +129,22 @@ def first_date(cell: str) -> str:
 
 
 class _Doubts:
-    """Collects the warnings about rows. It leaves out the lines that ``--keep-lines`` names."""
+    """Collects the doubts about rows. It leaves out the lines that ``--keep-lines`` names."""
 
-    def __init__(self, warnings: list[str], first: Iterable[str], kept: LineNumbers) -> None:
+    def __init__(self, listed: list[str], first: Iterable[str], kept: LineNumbers) -> None:
         self.kept = kept
-        self._warnings = warnings
-        self._warnings[:] = first
+        self._listed = listed
+        self._listed[:] = first
 
-    def add(self, number: int, doubt: str, remedy: str) -> None:
-        if number in self.kept or len(self._warnings) > _MOST_WARNINGS:
+    def add(self, number: int, doubt: str, remedy: str, lines: str = "") -> None:
+        """Add a doubt about a line, or about ``lines`` that begin with it."""
+        if number in self.kept or len(self._listed) > _MOST_DOUBTS:
             return
-        if len(self._warnings) == _MOST_WARNINGS:
-            self._warnings.append(f"line {number:,} is in doubt, too; later lines are not listed")
+        if len(self._listed) == _MOST_DOUBTS:
+            self._listed.append(f"line {number:,} is in doubt, too; later lines are not listed")
         else:
-            self._warnings.append(
-                f"line {number:,} is read as a row, but {doubt}\n  → {remedy}; --keep-lines {number} ends this warning"
-            )
+            keep = f"if it is a row, give `--keep-lines {lines or number}`"
+            self._listed.append(f"line {number:,} {doubt}\n  → {remedy}; {keep}")
 
 
 class _SuspectRow(NamedTuple):
@@ -163,7 +161,7 @@ class _SuspectRow(NamedTuple):
             doubts.add(
                 self.number,
                 f"looks like the header of another table: {self.line.strip()[:80]!r}",
-                f"if it is one, split the file there, or leave out the rest with --skip-lines {self.number}-",
+                f"if it is one, split the file there, or leave out the rest with `--skip-lines {self.number}-`",
             )
 
 
@@ -261,7 +259,7 @@ def _with_header(layout: Layout, number: int, cells: list[str], doubts: _Doubts)
     pairs = zip(names, layout.names, strict=False)
     is_in_place = len(names) == len(layout.names) and all(new == old or new not in layout.names for new, old in pairs)
     if is_in_place or number in doubts.kept:
-        doubts.add(number, problem, f"if its columns mean the same as above, leave it out with --skip-lines {number}")
+        doubts.add(number, problem, f"if its columns mean the same as above, leave it out with `--skip-lines {number}`")
         return None
     raise UnreadableError(
         f"line {number:,} {problem}",
@@ -269,31 +267,21 @@ def _with_header(layout: Layout, number: int, cells: list[str], doubts: _Doubts)
     )
 
 
-def _refuse_totals(number: int, cells: list[str], before: list[str], kept: LineNumbers) -> None:
-    """Refuse the last row of a file if it has only the word Total and plain numbers, and no time."""
-    texts = [cell for cell in map(str.strip, cells) if cell and not _NUMBER.fullmatch(cell)]
-    if len(texts) == 1 and _has_totals(cells, before) and not _has_time(cells, before) and number not in kept:
-        raise UnreadableError(
-            f"line {number:,} has totals, which would be counted twice: {', '.join(cells)[:80]!r}",
-            f"leave it out with --skip-lines {number}; if it is a row, give --keep-lines {number}",
-        )
-
-
-def _check_totals(number: int, cells: list[str], before: list[str], sums: LastRowCheck, doubts: _Doubts) -> None:
-    """Warn of a table's last row that looks like totals. It may have a sum or that word by chance."""
+def _check_totals(number: int, cells: list[str], before: list[str], sums: TotalsCheck, doubts: _Doubts) -> None:
+    """Doubt a table's subtotals, and a last row that looks like totals. It may have a sum or that word by chance."""
+    shown = ""
     if _has_totals(cells, before):
         shown = repr(", ".join(cells)[:80])
     elif totals := sums.totals():
         number, shown = totals[0], f"its {totals[1]} is the sum of the rows above"
-    else:
-        return
-    doubts.add(number, f"may have totals: {shown}", f"if it has, leave it out with --skip-lines {number}")
-
-
-def _has_time(cells: list[str], before: list[str]) -> bool:
-    """Whether a row has a date or an epoch time in each column in which the row before it has one."""
-    in_their_place = [cell for cell, above in zip_longest(cells, before, fillvalue="") if _TIME.match(above)]
-    return bool(in_their_place) and all(map(_TIME.match, in_their_place))
+    labelled = sums.labelled_totals()
+    if labelled and not (shown and labelled == [number]):
+        listed = ",".join(map(str, labelled))
+        doubt = "may have totals: it has such a label, and such rows have the sum of others"
+        doubts.add(labelled[0], doubt, f"if they have, leave them out with `--skip-lines {listed}`", listed)
+        shown = "" if number in labelled else shown
+    if shown:
+        doubts.add(number, f"may have totals: {shown}", f"if it has, leave it out with `--skip-lines {number}`")
 
 
 def _has_totals(cells: list[str], before: list[str]) -> bool:

@@ -225,7 +225,8 @@ def new_drafts_a_pipeline(registry: Apicurio, shop: Shop, folder: Path) -> None:
     draft = config.load(folder / "draft.toml")
     assert (draft.source.format, draft.spec().event_time.path) == (shop.kind, "at")
     amount, fee = draft.spec().aggregates[0].sums
-    assert (amount.type, amount.scale, fee.type) == ("decimal", 2, "int")
+    scale = 2 if shop.kind == "avro" else 6  # only Avro's schema has it
+    assert (amount.type, amount.scale, fee.type) == ("decimal", scale, "int")
     assert (fee.optional, fee.default) == ((False, 0) if shop.kind == "avro" else (True, None))
 
 
@@ -284,6 +285,7 @@ def a_schema_is_registered_after_its_record(registry: Apicurio, shops: list[Shop
 
 
 def generated_events_count_or_are_rejected(shop: Shop, *options: str) -> None:
+    options = ("--accept", "real_records", *options)
     sent = json.loads(invoke("generate", shop.run.file, "--events", 200, "--bad", 0.1, "--json", *options))
     assert sent["rejected"][f"not_{shop.kind}"] > 0
     shop.rejects.update(sent["rejected"])

@@ -170,6 +170,6 @@ def test_one_date_with_dots_has_its_day_first(totals):
 )
 def test_copies_count_and_the_draft_says_so(tmp_path, columns, said):
     (file := tmp_path / "export.csv").write_text(table(**columns))
-    source = guess(sample.of_file(file, Reading()), Wishes(), "in").source
+    source = guess(sample.of_file(file, Reading()), Wishes(counts_repeats=True), "in").source
     assert "event_id" not in source.settings
     assert re.fullmatch(said, "".join(source.remarks.get("topics", ())))

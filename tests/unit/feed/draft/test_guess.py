@@ -41,7 +41,7 @@ def test_a_table_gets_exact_decimals_and_a_comment_on_each_assumption(drafted):
     assert aggregate == {
         "name": "per_customer_name",
         "key": [{"path": ["Customer Name"], "optional": True}],
-        "sum": [{"field": "Cost", "type": "decimal", "scale": 3, "optional": True}],
+        "sum": [{"field": "Cost", "type": "decimal", "scale": 7, "optional": True}],
         "window": "1 d",
     }
     for comment in ("--null NULL", "--decimal-comma", "are in UTC", "Other times: End", "66.7 %"):

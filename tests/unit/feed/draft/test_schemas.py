@@ -47,7 +47,11 @@ def test_the_schema_decides_what_the_sample_does_not_show(monkeypatch: pytest.Mo
     assert settings["source"]["event_time"] == {"field": "at"} and "lenient" not in settings["source"]
     assert settings["aggregate"][0]["key"] == ["customer", "state"]
     assert settings["aggregate"][0]["sum"] == [
-        {"field": "amount", "type": "decimal", "scale": 2, **({"optional": True} if kind == "protobuf" else {})},
+        {
+            "field": "amount",
+            "type": "decimal",
+            **({"scale": 6, "optional": True} if kind == "protobuf" else {"scale": 2}),
+        },
         "quantity",
         {"field": "tip", "optional": True},
         {"field": "ratio", "type": "float"},

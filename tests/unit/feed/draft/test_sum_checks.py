@@ -117,7 +117,7 @@ REPEATS = {
 
 @pytest.mark.parametrize(("records", "remark"), REPEATS.values(), ids=REPEATS)
 def test_records_that_repeat_any_id_are_named(records, remark):
-    assert re.match(f"{remark}.*--event-id", said(drafted(records).source, "topics"))
+    assert re.match(f"{remark}.*--event-id", said(drafted(records, counts_repeats=True).source, "topics"))
 
 
 def test_ordinary_usage_gets_no_such_remark():
@@ -131,6 +131,6 @@ def test_ordinary_usage_gets_no_such_remark():
 
 
 def test_an_id_whose_records_differ_is_not_suggested_for_copies():
-    assert "If they are copies, give" in said(drafted(REPEATS["nested"][0]).source, "topics")
+    assert "If they are copies, give" in said(drafted(REPEATS["nested"][0], counts_repeats=True).source, "topics")
     remark = said(drafted(REPEATS["growing reports"][0]).source, "topics")
     assert "no copies: --event-id msgid would count only the first" in remark and "give" not in remark

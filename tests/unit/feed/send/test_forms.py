@@ -205,7 +205,7 @@ def test_options_and_special_files(records, content, options, wanted):
         (CSV + "2024-03-03 11:00:00,c", "line 4 has 2 cells, but the table has 3 columns"),
         (CSV + FIRST * 40_000 + "x,a,b,c\n", "line 40,004 has 4 cells"),
         (CSV + FIRST + 'x,"a,1\n' + FIRST, "line 5 has a quote"),
-        (CSV + "Total,,1.10\n", "line 4 has totals"),
+        (CSV + "Total,,1.10\n", "line 4 may have totals"),
         (FIRST + SECOND, "no header: line 1"),
         ("a,b,a\n1,2,3\n", "names two columns 'a'"),
         ("a,b;c\n1,2;3\n", "at commas or at semicolons"),

@@ -136,6 +136,9 @@ HINTS = {
     "records among other lines": ("a\n" * 1_001 + OBJECTS.replace("},", "}\n") + "\n", ["--format lines"], 120),
     "an unknown encoding": (table("2022-03-03,ア、,3").encode("sjis"), [("--encoding", "--encoding sjis")], 123),
     "a row like a header": (table("amount,day,other", "2022-03-03,eve,3"), ["--keep-lines 4"], 123),
+    "subtotals": (
+        table("2022-03-02,Subtotal,120", "2022-03-03,al,1", "2022-03-03,Subtotal,1"), ["--skip-lines 4,6"], 121,
+    ),
     "a row like totals": (table("Total,,120"), ["--keep-lines 4"], 120),
     "a header further down": (
         "a,b,c,d\nx,y\n" + "".join(f"a{n},b,c,d\n" for n in range(9)) + table(),
@@ -165,7 +168,11 @@ HINTS = {
     "the time of a change": (CHANGES, [("give it with --time", "--time after.placed")], 120, "--sum after.amount"),
     "equal rows": (table("2022-03-02,bob,20"), [("give --event-id for", "--event-id day --event-id customer")], 120),
     "a repeated id": (
-        "day,order_id,amount\n2022-03-01,a,100\n2022-03-01,b,20\n2022-03-01,b,20\n", ["--event-id order_id"], 120,
+        "day,order_id,amount\n2022-03-01,a,100\n2022-03-01,b,20\n2022-03-02,b,20\n", ["--event-id order_id"], 120,
+    ),
+    "an id of several events": (
+        "day,order_id,amount\n2022-03-01,a,100\n2022-03-01,b,20\n2022-03-02,b,20\n",
+        [("--accept repeated_ids", "--accept repeated_ids")], 140,
     ),
     "an id of copies that differ": (
         "day,event_id,amount\n2022-03-01,a,100\n2022-03-01,b,20\n2022-03-01,b,21\n",
@@ -220,6 +227,7 @@ def texts_with_options():
 ELSEWHERE = {
     "add --registry URL": "it is for a topic",
     "give --format ": "it needs a decode function, and has its own test",
+    "it has carriage returns": "it needs a decode function, and has its own test",
     "a number has digits": "`new` adds --number and --decimal-comma itself wherever they fit",
 }
 
@@ -332,7 +340,8 @@ def test_an_option_that_would_misread_the_sample_is_not_suggested(tmp_path, cont
     assert "export.csv: line" in refusal.said
     assert option not in refusal.said
     if option == "--short-rows":
-        assert "warning:" in billed(tmp_path, content, "export.csv", option).said
+        said = billed(tmp_path, content, "export.csv", option).said
+        assert "seems to lack a cell" in said or "warning: each row lacks one cell" in said
 
 
 def test_a_line_without_values_is_no_short_row(tmp_path):

@@ -85,8 +85,17 @@ def test_the_times_of_a_w3c_log_are_in_utc_whatever_zone_the_windows_have(tmp_pa
     assert (outcome.sums["2022-02-01T05:00:00Z"], outcome.sums["2022-03-01T05:00:00Z"]) == (february, 7500 - february)
 
 
-@pytest.mark.parametrize(("end", "warns"), [(b"\r", True), (b"\r\n", False), (b"\n", False)])
-def test_a_log_for_a_decode_function_is_not_sent_as_one_record_in_silence(tmp_path, end, warns):
+@pytest.mark.parametrize("end", [b"\r", b"\r\n", b"\n"])
+def test_a_log_for_a_decode_function_is_not_sent_as_one_record_in_silence(tmp_path, end):
     (file := tmp_path / "access.log").write_bytes(b"192.0.2.1 500" + end + b"192.0.2.2 7000" + end)
-    with opened(file) as raw, checked(raw, Reading(), Expected(has_decode=True)) as source:
-        assert ("all of it is one record" in "".join(source.warnings)) == warns
+
+    def records(**options):
+        with opened(file) as raw, checked(raw, Reading(**options), Expected(has_decode=True)) as source:
+            return source.content.records
+
+    if end == b"\r":
+        with pytest.raises(SurecountError, match=r"(?s)all of it is one record.*--format lines"):
+            records()
+        assert records(format="lines") == 1
+    else:
+        assert records() == 2

@@ -32,12 +32,17 @@ def ordinary_table(chance):
     return [{name: str(columns[name][row]) for name in names} for row in range(count)]
 
 
-def test_a_thousand_ordinary_tables_are_all_counted():
+def test_of_a_thousand_ordinary_tables_no_row_is_lost_and_few_are_in_doubt():
     chance = random.Random(SEED)
+    in_doubt = 0
     for _ in range(1_000):
         rows = ordinary_table(chance)
         delimiter = chance.choice(",;\t")
         text = "".join(delimiter.join(cells) + "\n" for cells in (rows[0], *map(dict.values, rows)))
         with detected(io.BytesIO(text.encode()), "a.csv", Reading(), Expected()) as form:
             records = [json.loads(line) for line in form.lines()]
+        in_doubt += bool(form.doubts)
         assert records == [{name: cell or None for name, cell in row.items()} for row in rows], f"seed {SEED}:\n{text}"
+    # A third of them end with their sum, and many have a name such as Total. Some of these look just like totals.
+
+    assert in_doubt < 125

@@ -2,6 +2,7 @@
 
 import io
 import json
+import random
 import re
 import tracemalloc
 import zlib
@@ -30,9 +31,10 @@ def read(content, name="a.csv", **options):
 
 
 def warned(content, **options):
+    """What `send` would refuse the table for, or warn of."""
     with detected(io.BytesIO(content.encode()), "a.csv", Reading(**options), Expected()) as form:
         assert [*form.lines()]
-        return "\n".join(form.warnings)
+        return "\n".join([*form.doubts, *form.warnings])
 
 
 @pytest.mark.parametrize("header", ["day,k,n,tax", "n,k,day", "day,n", '\ufeff"day","tax","k","n"'])
@@ -50,7 +52,7 @@ def test_a_title_with_rows_and_a_renamed_column_get_warnings():
     assert re.match(r"(?s)line 2 looks like a row.*--header-line 4", warned(two))
     assert read(two, header_line=4)[1] == {"record": 1, "header": 1, "title": 3, "blank": 0}
     renamed = "day,k,n\n2024-03-01,a,1\nday,k,sum\n2024-03-01,a,1\n"
-    assert "line 3 is read as a row, but is another header, with 'sum' and without 'n'" in warned(renamed)
+    assert "line 3 is another header, with 'sum' and without 'n'" in warned(renamed)
     assert warned(renamed, skip_lines="3") == warned(two, header_line=4) == ""
 
 
@@ -206,7 +208,7 @@ def test_a_title_may_have_dated_amounts(title):
 )
 def test_rows_are_not_skipped_as_a_title_in_silence(table):
     line = table.count("\n") + 1
-    assert f"--header-line {line} " in warned(table + ROWS)
+    assert f"--header-line {line}`" in warned(table + ROWS)
     assert read(table + ROWS)[0] == read(table + ROWS, header_line=line)[0] == read(ROWS)[0]
 
 
@@ -235,22 +237,46 @@ def amounts(*numbers):
     ],
     ids=["many rows", "rounded", "many digits", "label and sum"],
 )
-def test_a_record_with_the_sum_of_the_rows_above_counts_with_a_warning(table, after):
+def test_a_record_with_the_sum_of_the_rows_above_is_in_doubt(table, after):
     line = str(table.count("\n"))
-    assert re.match(f"(?s)line .* may have totals.*--skip-lines {line};.*--keep-lines {line}", warned(table + after))
+    assert re.match(f"(?s)line .* may have totals.*--skip-lines {line}`;.*--keep-lines {line}", warned(table + after))
     assert warned(table + after, keep_lines=line) == ""
     skipped, kept = read(table + after, skip_lines=line)[1], read(table + after)[1]
     assert skipped == {**kept, "record": kept["record"] - 1, "skipped": 1}
 
 
-def test_a_last_row_that_is_called_total_and_has_no_time_is_refused():
+def test_a_last_row_that_is_called_total_is_in_doubt():
     table = amounts(3, 4) + "Total,,7\n"
-    with pytest.raises(SurecountError, match=r"(?s)has totals.*--skip-lines 4;.*--keep-lines 4"):
-        read(table)
+    assert re.search(r"(?s)may have totals.*--skip-lines 4`;.*--keep-lines 4", warned(table))
     assert warned(table, keep_lines="4") == ""
-    assert "line 4 is read as a row" in warned(table + ROWS)
-    assert "line 4 is read as a row" in warned(amounts(3, 4) + "Total,,$7\n")
-    assert "line 3 is read as a row" in warned("ts,k,n,note\n1709251200,Shell,3,paid\n1709251300,Total,4,\n")
+    assert "line 4 may have totals" in warned(table + ROWS)
+    assert "line 4 may have totals" in warned(amounts(3, 4) + "Total,,$7\n")
+    assert "line 3 may have totals" in warned("ts,k,n,note\n1709251200,Shell,3,paid\n1709251300,Total,4,\n")
+
+
+def dated(*rows):
+    return "day,k,n\n" + "".join(f"2024-03-01,{row}\n" for row in rows)
+
+
+@pytest.mark.parametrize(
+    ("table", "lines", "total"),
+    [
+        (dated("a,5", "Subtotal a,5", "b,1", "b,2", "Subtotal b,3", "Total,8"), "3,6,7", 8),
+        (dated("a,1", "a,2", "Summe,3", "b,4", "b,4", "Summe,9", "c,1", "c,1", "Summe,2", "d,7"), "4,7,10", 20),
+        (dated("Total,12", "a,5", "b,7"), "2", 12),
+    ],
+    ids=["and a grand total", "one is off", "at the top"],
+)
+def test_totals_between_and_above_the_rows_are_in_doubt(table, lines, total):
+    assert re.findall(r"--skip-lines ([\d,]+)", warned(table)) == [lines]
+    assert warned(table, skip_lines=lines) == warned(table, keep_lines=lines) == ""
+    assert sum(int(row["n"]) for row in read(table, skip_lines=lines)[0]) == total
+
+
+def test_a_customer_called_total_has_no_subtotals():
+    chance = random.Random(1)
+    rows = [f"{chance.choice(['Total', 'Shell', 'BP'])},{chance.randint(1, 3)}" for _ in range(5_000)]
+    assert warned(dated(*rows, "BP,1")) == ""
 
 
 @pytest.mark.parametrize("numbers", [(1, 2, 3), (10, 20, 30, 60), (0,) * 20, (19.99, -19.99) * 9 + (19.99, 19.99)])
@@ -292,6 +318,6 @@ def test_a_dated_table_in_the_title_gets_a_warning_whatever_follows_it(between):
 
 
 def test_another_table_gets_a_warning_although_it_has_the_same_keys():
-    assert "line 62 is read as a row, but looks like the header" in warned(
+    assert "line 62 looks like the header" in warned(
         ROWS + "since,customer,limit\n2024-03-01,b,500\n2024-03-01,a,500\n"
     )
