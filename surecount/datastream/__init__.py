@@ -103,9 +103,9 @@ def read(
 ) -> Records:
     """Read the committed records of a pipeline's topics, for one call of :func:`aggregate`.
 
-    A job without a snapshot begins at the earliest records. With ``source.event_id`` or pathways, this reads the clean
-    topic, so the ingest job has to run, too: ``surecount submit --job ingest``. With ``deduplicate = "inline"``, it
-    reads the raw topics and the replay topic, and :func:`aggregate` removes the duplicates.
+    A job without a snapshot begins at the earliest records. With ``source.event_id``, this reads the replay topic,
+    too, and :func:`aggregate` removes the duplicates. If the pipeline has an ingest job, this reads the clean topic, so
+    that job has to run: ``surecount submit --job ingest``.
 
     - ``pipeline``: a :class:`Pipeline`, or the path of a pipeline file.
     - ``uid``: the prefix of the operators' uids, also in ``aggregate`` and ``write``. Default: the pipeline's name.
@@ -149,7 +149,7 @@ def aggregate(
 
     Raises SurecountError for an invalid pipeline, a type of elements that is not in the table below, and settings that
     need Kafka: pathways, and fields from a record's key, headers, topic or partition. With ``event_id``, your own
-    stream needs ``deduplicate = "inline"``, and aligned checkpoints.
+    stream needs aligned checkpoints, and cannot have an ingest job.
 
     | elements of your stream | are read |
     |---|---|

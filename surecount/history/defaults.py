@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
 
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.flink.run_ledger import Run, begun
+from surecount.cluster.kafka.admin import Admin
 from surecount.errors import SurecountError
 from surecount.history.generations import runs_of
 from surecount.model.config import Pipeline
@@ -38,11 +39,15 @@ def is_inline_by_default(pipeline: Pipeline) -> bool:
     return pipeline.is_inline and not pipeline.source.is_stated("deduplicate")
 
 
-def has_ingest_topics(pipeline: Pipeline, topics: Collection[str]) -> bool | None:
-    """Whether the newest generation that Kafka's ``topics`` know, up to the file's, has those of an ingest job.
+def has_ingest_topics(pipeline: Pipeline) -> bool | None:
+    """Whether the newest generation that Kafka's topics know, up to the file's, has those of an ingest job.
 
-    None if they do not tell: a user may see only some of a pipeline's topics.
+    None if they do not tell: Kafka may be down, and a user may see only some of a pipeline's topics.
     """
+    try:
+        topics = Admin(pipeline.kafka).names_if_answering()
+    except SurecountError:  # a command that needs Kafka says so itself
+        return None
     for generation in range(pipeline.generation, 0, -1):
         if default_topic(pipeline.name, generation, "clean") in topics:
             return True

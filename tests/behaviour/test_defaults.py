@@ -246,7 +246,7 @@ REACHING = [
     ("close", *JANUARY, "--name", "jan"),
     ("recount", *JANUARY, "--reason", "a test", "--yes"),
     ("void", "--id", "first", "--reason", "a test", "--yes"),
-    ("explain", "--id", "first"),
+    ("explain", "monthly", *JANUARY),
     ("rebuild", "--reason", "a test", "--yes"),
 ]
 

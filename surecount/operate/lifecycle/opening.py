@@ -6,7 +6,6 @@ from contextlib import suppress
 from pathlib import Path
 
 from surecount.cluster.flink.rest import Flink
-from surecount.cluster.kafka.admin import Admin
 from surecount.errors import SurecountError
 from surecount.history import defaults
 from surecount.model import config
@@ -31,16 +30,9 @@ def check_mode_on(pipeline: Pipeline, flink: Flink | None) -> None:
     """The same with a client of the cluster. Kafka and the run ledger each tell it, so either may be out of reach."""
     if not defaults.is_inline_by_default(pipeline):
         return
-    has_ingest = defaults.has_ingest_topics(pipeline, _topics(pipeline))
+    has_ingest = defaults.has_ingest_topics(pipeline)
     if has_ingest or (has_ingest is None and _ledger_has_ingest(pipeline, flink)):
         raise defaults.lacks_ingest(pipeline)
-
-
-def _topics(pipeline: Pipeline) -> set[str]:
-    """The names of all topics that this user may see. A command that needs Kafka says itself that it is down."""
-    with suppress(SurecountError):
-        return Admin(pipeline.kafka).names_if_answering()
-    return set()
 
 
 def _ledger_has_ingest(pipeline: Pipeline, flink: Flink | None) -> bool:
