@@ -151,10 +151,9 @@ def warnings(pipeline: Pipeline) -> list[str]:
     longest = max(aggregate.windows.length_ms for aggregate in pipeline.aggregate)
     if pipeline.deduplicates and (accepted_ms := source.remember or source.horizon) < longest:
         setting = "horizon" if source.remember is None else "remember"
-        to_set = "remember" if longest > DAY_MS and _can_remember(pipeline) else setting
         found.append(
             f"source.{setting} ({format_duration(accepted_ms)}) is shorter than the longest window: a late "
-            f'record is rejected although its window is open; set {to_set} = "{format_duration(longest)}"'
+            f'record is rejected although its window is open; set {setting} = "{format_duration(longest)}"'
         )
     if source.is_stated("remember") and not _can_remember(pipeline):
         found.append(

@@ -20,9 +20,9 @@ from surecount.feed.draft.event_time import Times
 from surecount.feed.draft.sample import Sample
 from surecount.model.config import format_duration
 from surecount.model.config.aggregate import Aggregate
-from surecount.model.config.defaults import memory_of
 from surecount.model.config.fields import EventTimeField
 from surecount.model.config.names import FieldPath
+from surecount.model.config.windows import memory_of
 
 WARNING = "Warning:"
 REPEATED_IDS = "repeated_ids"

@@ -1,26 +1,14 @@
-"""The defaults of ``[source]`` that follow from the rest of a file, or from the run before. Pure.
-
-A stored configuration never gets them. If it lacks ``deduplicate``, it had the ingest job, and if it lacks
-``remember``, it remembered nothing.
-"""
+"""Compare the defaults of ``[source]`` with the values that the run before had. Pure."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
+from surecount.model.config.pipeline import Pipeline
 from surecount.model.config.units import format_duration
-from surecount.model.spec import DAY_MS, UNDECIDED
-
-if TYPE_CHECKING:
-    from surecount.model.config.pipeline import Pipeline
+from surecount.model.spec import UNDECIDED
 
 _SHOWN = ("horizon", "remember", "max_ahead")
-
-
-def memory_of(longest_window_ms: int) -> int:
-    """The memory of a pipeline with this longest window, in ms: twice that, and a week."""
-    return 2 * longest_window_ms + 7 * DAY_MS
 
 
 def keeping_ids(pipeline: Pipeline, was: Pipeline) -> Pipeline:

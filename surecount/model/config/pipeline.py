@@ -14,7 +14,6 @@ from surecount.model.config import dates
 from surecount.model.config.aggregate import Aggregate
 from surecount.model.config.audit import Audit
 from surecount.model.config.base import Model, is_stored
-from surecount.model.config.defaults import memory_of
 from surecount.model.config.field_conflicts import check_format, check_names, check_nesting, check_types
 from surecount.model.config.generations import default_topic, in_generation
 from surecount.model.config.job import Job
@@ -27,6 +26,7 @@ from surecount.model.config.spool import Spool
 from surecount.model.config.topic_patterns import matches
 from surecount.model.config.units import duration_or_forever, format_duration
 from surecount.model.config.view import View
+from surecount.model.config.windows import memory_of
 from surecount.model.headers import PREFIX
 
 _WATERMARK_MARGIN_MS = 60_000
@@ -134,7 +134,10 @@ class Pipeline(Model):
     @model_validator(mode="wrap")
     @classmethod
     def _default_deduplication(cls, data: Any, validate: ModelWrapValidatorHandler[Self], info: ValidationInfo) -> Self:
-        """Fill in ``source.deduplicate`` and ``source.remember``. A stored configuration keeps what it had."""
+        """Fill in ``source.deduplicate`` and ``source.remember``. A stored configuration gets neither.
+
+        If that lacks them, it had the ingest job, and remembered nothing.
+        """
         pipeline = validate(data)
         if not isinstance(data, dict):
             return pipeline

@@ -104,5 +104,10 @@ def window_of(
     return replace(window, text=f"{_text(length)}{where}{f' from {anchor}' if anchor else ''}")
 
 
+def memory_of(longest_window_ms: int) -> int:
+    """The memory of a pipeline with this longest window, in ms: twice that, and a week."""
+    return 2 * longest_window_ms + 7 * DAY_MS
+
+
 def _ms(local: datetime) -> int:
     return (local - _EPOCH) // timedelta(milliseconds=1)

@@ -22,13 +22,13 @@ def test_the_plan_names_topics_aggregates_and_costs() -> None:
 
 
 def test_a_horizon_shorter_than_a_window_is_a_warning() -> None:
-    def warnings(**source: str) -> list[str]:
-        aggregate = {"name": "a", "key": ["k"], "window": "1 d"}
+    def warnings(**source: object) -> list[str]:
+        aggregate = {"name": "a", "key": ["k"], "window": "2 d"}
         settings = {"name": "shop", "source": {"topics": ["raw"], **source}, "aggregate": [aggregate]}
         return plan.warnings(config.parse(settings, "test"))
 
-    assert 'set horizon = "1 d"' in warnings(event_id="id")[0]
-    assert warnings() == warnings(event_id="id", horizon="1 d") == warnings(event_id="id", horizon="400 d") == []
+    assert 'set horizon = "2 d"' in warnings(topics=[], pathway=[{"name": "one", "topics": ["raw"]}])[0]
+    assert warnings() == warnings(event_id="id") == warnings(event_id="id", horizon="400 d") == []
 
 
 def test_the_plan_names_the_registry_the_transform_and_all_measures() -> None:
@@ -48,17 +48,16 @@ def monthly(measures=(), **source):
 
 
 def test_a_long_window_needs_remember_unless_copies_get_new_times():
-    [advice] = plan.warnings(monthly())
+    [advice] = plan.warnings(monthly(remember="7 d"))
+    assert advice.startswith("source.remember (7 d) is shorter")
     assert advice.endswith('set remember = "31 d"')
-    assert plan.warnings(monthly(remember="31 d")) == []
-    assert plan.warnings(monthly(remember="7 d"))[0].startswith("source.remember (7 d) is shorter")
-    assert plan.warnings(monthly(event_time="kafka"))[0].endswith('set horizon = "31 d"')
+    assert plan.warnings(monthly()) == plan.warnings(monthly(remember="31 d")) == []
     assert "with a new timestamp counts again" in plan.warnings(monthly(event_time="kafka", remember="31 d"))[0]
 
 
 def test_the_plan_offers_remember_for_a_long_horizon_and_names_the_price():
     advice = plan.plan(monthly(horizon="35 d"))["costs"]["horizon"]
-    assert 'horizon = "1 d" and remember = "35 d"' in advice
+    assert 'horizon = "1 d" and remember = "69 d"' in advice
     assert "distinct" not in advice
     assert "lower bound" in plan.plan(monthly({"distinct": ["user"]}, horizon="35 d"))["costs"]["horizon"]
     content = plan.plan(monthly(horizon="1 d", remember="400 d"))

@@ -73,13 +73,11 @@ def test_a_date_that_may_have_the_day_or_the_month_first_needs_a_format(drafted)
     assert drafted(records, time_format="%m/%d/%Y")[0]["event_time"]["format"] == "%m/%d/%Y"
 
 
-def test_remember_covers_the_window_and_the_disorder(drafted):
+def test_ids_need_a_setting_only_if_the_defaults_are_too_short(drafted):
     records = [{"event_id": f"e{number}", "ts": 1709287200000 - number * DAY} for number in range(4)]
     source, _, _ = drafted(records, window="7 d")
-    assert (source["event_id"], source["deduplicate"]) == (["event_id"], "inline")
-    assert (source["horizon"], source["remember"]) == ("1 d", "30 d")
-    source, _, _ = drafted(records[:1], window="1 h")
-    assert (source["horizon"], source.get("remember")) == ("1 d", None)
+    assert source["event_id"] == ["event_id"]
+    assert not {"deduplicate", "horizon", "remember"} & {*source}
     source, _, _ = drafted([records[0], {"event_id": "old", "ts": records[0]["ts"] - 1000 * DAY}], window="1 h")
     assert config.parse_duration(source["remember"]) > 1000 * DAY
 
