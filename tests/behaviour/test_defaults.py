@@ -16,6 +16,7 @@ from surecount.history.ledger import history
 from surecount.model.config import loading
 from tests.simulation import commands
 from tests.simulation.histories.rules import DAY, ms_of
+from tests.simulation.launcher import Launcher, RefusedError
 from tests.simulation.losses import lose_state
 from tests.simulation.pipelines import Simulated
 
@@ -298,3 +299,38 @@ def test_a_rebuild_drops_the_ingest_job_only_if_the_file_says_so(with_ingest: Si
     run.command("rebuild", "--reason", "inline", "--yes")
     run.file.write_text(unstated)
     assert january(run) == 1
+
+
+def test_an_application_names_the_line_and_then_takes_the_new_values(simulate: Simulate) -> None:
+    with defaults_of_0_5():
+        run = simulate(SHORTEST)
+        launchers = [Launcher(run, job) for job in ("ingest", "aggregate")]
+        for launcher in launchers:
+            launcher.deploy()
+        send(run, "first", 1, skip_to(run, "2025-01-10"))
+        savepoints = [launcher.suspend() for launcher in launchers]
+    for launcher, savepoint in zip(launchers, savepoints, strict=True):
+        with pytest.raises(RefusedError, match=INGEST):
+            launcher.deploy(savepoint)
+    assert values_of_runs(run) == [(HOUR, None, MINUTE)]
+
+    run.file.write_text(with_line(run.file.read_text(), INGEST))
+    for launcher, savepoint in zip(launchers, savepoints, strict=True):
+        launcher.deploy(savepoint)
+    assert values_of_runs(run)[1:] == [(DAY, 69 * DAY, HOUR)]
+    assert january(run) == 1
+
+
+def test_the_continuous_audit_proves_a_month_across_the_upgrade_without_its_records(released: Simulated) -> None:
+    run = released
+    run.world.kafka.topics["shop.in"].own["retention.ms"] = str(7 * DAY)
+    run.command("upgrade", "--yes")
+    for day in range(13, 32, 3):
+        skip_to(run, f"2025-01-{day}")
+        run.command("view", "--once")
+        assert not any(line["new_differences"] for line in run.follow())
+        run.world.kafka.apply_retention()
+    assert run.world.kafka.records("shop.in")[0].offset() > 5
+    skip_to(run, "2025-02-01")
+    run.follow()
+    assert january(run) == 9_001

@@ -176,13 +176,13 @@ class _Admission:
         self._settings = with_present_keys(request.settings)
         self._file = Path(request.file)
         self._pipeline = config.load(self._file)
-        self._job = self._pipeline.job(request.job)
         self.accepting: Acceptance = launcher_rules.acceptance(request.accept, ())
 
     def answer(self) -> Answer:
         if self._request.launcher == APPLICATION:
             _await_kafka(self._pipeline)
-        check_mode_on(self._pipeline, self._flink)
+        check_mode_on(self._pipeline, self._flink)  # first, since the file may lack this job for that reason
+        self._job = self._pipeline.job(self._request.job)
         return self._with_ledger(self._folders())
 
     def _check_first_run(self) -> None:

@@ -18,8 +18,8 @@ REJECTS = ("rejects",)
 EVIDENCE = (*INPUT, *OUTPUTS)
 """The topics that prove a number, by the ends of their names."""
 
-_AHEAD = 2 * HOUR
-"""More than the commands allow an event to be ahead of its record."""
+_AHEAD = 3 * HOUR
+"""More than the commands allow an event to be ahead of its record: an hour each for Kafka and for the job."""
 
 
 class Deletions:

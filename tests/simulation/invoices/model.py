@@ -16,7 +16,7 @@ from tests.simulation.invoices.rules import Rules
 ITEMS = ("count", "amount", "cost")
 """The lines of an invoice."""
 _UNITS = {"ms": 1, "s": 1_000}
-_LIMITS = {"0 s": 0, "1 min": 60_000, "1 KiB": 1 << 10, "1 MiB": 1 << 20}
+_LIMITS = {"0 s": 0, "1 h": 3_600_000, "1 KiB": 1 << 10, "1 MiB": 1 << 20}
 _CONDITIONS = {
     "equals": lambda value, given: value == given,
     "one_of": lambda value, given: value in given,
@@ -103,7 +103,7 @@ class _Reader:
 
     def usage(self) -> Usage:
         record, source, billed = self._record, self._source, self._rules.billed
-        is_early = self.time_ms() > record.sent_ms + _LIMITS[source.get("max_ahead", "1 min")]
+        is_early = self.time_ms() > record.sent_ms + _LIMITS[source.get("max_ahead", "1 h")]
         is_large = len(record.value) > _LIMITS[source.get("max_value", "1 MiB")]
         conditions = [*source.get("where", ()), *source.get("check", ()), *billed.get("where", ())]
         if record.topic not in source["topics"] or is_early or is_large or not all(map(self._holds, conditions)):

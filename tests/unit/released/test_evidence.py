@@ -157,3 +157,9 @@ def test_the_raw_ids_behind_an_ingest_job_are_read_from_their_file(
     raw_ids = RawIds(pipeline, [], ranges, Folder(store_of(owner).as_uri()), may_store=False)
     [block] = raw_ids.blocks(ranges)
     assert block.ids.tolist() == id_digests(["e0", "e1", "e2"])["id"].tolist()
+
+
+def test_the_file_of_a_meter_with_an_ingest_job_needs_one_more_line(inherit: Inherit) -> None:
+    owner = inherit("transformed")
+    for command in ("audit", "periods list", "start"):
+        assert f"`{INGEST}`" in owner.refusal(command)
