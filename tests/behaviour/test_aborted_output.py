@@ -14,7 +14,7 @@ from surecount.operate.doctor import health
 from tests.simulation import commands
 from tests.simulation.flink import programs
 from tests.simulation.histories.rules import DAY, HOUR, MINUTE, ms_of
-from tests.simulation.meter import JANUARY
+from tests.simulation.meter import FORGETS, JANUARY
 from tests.simulation.owner import INGEST, INLINE, NO_IDS, Owner
 
 WAITING = "is waiting to be written again"
@@ -233,7 +233,7 @@ def test_a_recount_does_not_add_a_late_event_whose_output_is_aborted(simulate, i
 
 @pytest.mark.parametrize("ids", [INLINE, INGEST])
 def test_a_replay_in_an_outage_sends_each_reject_once(simulate, ids):
-    owner = Outage(simulate, ids)
+    owner = Outage(simulate, f"{ids}\n{FORGETS}")
     owner.produce(100, ts=owner.world.now_ms - 10 * DAY)
     assert owner.cluster.settle()
     owner.hold_at_commit("rejects")

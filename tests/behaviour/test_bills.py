@@ -9,7 +9,7 @@ from surecount.audit.run import audit
 from surecount.cli.run import left_out
 from surecount.cluster.kafka import topics
 from tests.simulation.histories.rules import ms_of
-from tests.simulation.meter import JANUARY, Meter
+from tests.simulation.meter import FORGETS, JANUARY, Meter
 
 KEPT = '[topics]\nretention = "400 d"\n'
 CLOSE = ("close", *JANUARY, "--name", "jan")
@@ -27,7 +27,7 @@ def change_the_view(meter):
 
 
 def test_events_that_were_too_old_are_refused_until_a_recount_has_them(simulate):
-    meter = Meter(simulate, KEPT)
+    meter = Meter(simulate, KEPT, source=FORGETS)
     meter.send(273)
     meter.live_until("2025-02-03")
     meter.send(500, at="2025-01-10")
@@ -161,7 +161,7 @@ def test_the_continuous_audit_proves_a_bill_from_the_view_and_finds_a_changed_ro
 
 def test_a_new_view_marks_what_it_may_lack_and_explain_takes_the_statement(simulate):
     meter = Meter(simulate, is_followed=True)
-    meter.keep(400, "in", "clean")
+    meter.keep(400, "in", "dropped")
     meter.send(2_500)
     meter.live_until("2025-01-30")
     meter.send(600)
@@ -203,7 +203,7 @@ def test_a_wrong_timeout_is_a_usage_error(simulate):
 
 
 def test_a_recount_that_adds_a_credit_after_a_deletion_says_that_it_lowers_a_number(simulate):
-    meter = Meter(simulate, '[topics]\nretention = "70 d"\n')
+    meter = Meter(simulate, '[topics]\nretention = "70 d"\n', source=FORGETS)
     meter.send(1)
     meter.run.world.advance(100 * 86_400_000)
     meter.send(100, at="2025-04-11")
@@ -223,7 +223,7 @@ def test_a_recount_that_adds_a_credit_after_a_deletion_says_that_it_lowers_a_num
     [(50, "may count nowhere"), (-1, "may count twice: Kafka has deleted records of shop.in that recount-1 has read")],
 )
 def test_a_backfill_does_not_hide_from_a_replay_that_a_recounted_event_is_deleted(simulate, kept_days, warning):
-    meter = Meter(simulate, KEPT)
+    meter = Meter(simulate, KEPT, source=FORGETS)
     meter.send(1)
     meter.live_until("2025-02-03")
     meter.send(50, at="2025-01-20", id="old")

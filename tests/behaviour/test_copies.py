@@ -8,7 +8,7 @@ import pytest
 from surecount.engine.dedup import id_log
 from surecount.model.spec import Spec
 from tests.simulation.histories.rules import DAY, HOUR, ms_of
-from tests.simulation.meter import JANUARY, Meter
+from tests.simulation.meter import FORGETS, JANUARY, Meter
 
 KEPT = '[topics]\nretention = "400 d"\n'
 CLOSE = ("close", *JANUARY, "--name", "jan")
@@ -181,7 +181,7 @@ def test_a_statement_says_if_copies_may_be_deleted(make):
 
 @pytest.mark.parametrize("mode", ["inline", "ingest"])
 def test_a_too_old_copy_of_a_counted_event_needs_no_replay_that_kafka_remembers(simulate, mode):
-    source = f'[source]\ndeduplicate = "{mode}"'
+    source = f'[source]\ndeduplicate = "{mode}"\n{FORGETS}'
     meter = Meter(lambda toml: simulate(toml.replace("[source]", source)), '[topics]\nretention = "400 d"\n')
     meter.live_until("2025-01-02")
     event = meter.send(5, at="2025-01-01")

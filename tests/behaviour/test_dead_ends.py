@@ -6,14 +6,14 @@ import pytest
 
 from surecount.history.journal import writing
 from tests.simulation.histories.rules import DAY
-from tests.simulation.meter import JANUARY, PIPELINE, Meter
+from tests.simulation.meter import BEHIND_INGEST, JANUARY, PIPELINE, Meter
 
 KEPT = '\n[topics]\nretention = "400 d"\n'
 OUTPUTS = ("results", "corrections", "rejects", "clean")
 
 
 def test_outputs_are_raised_to_the_retention_and_never_shortened(simulate):
-    meter = Meter(simulate)
+    meter = Meter(simulate, source=BEHIND_INGEST)
     meter.keep(500, "rejects")
     meter.run.file.write_text(meter.run.file.read_text() + KEPT)
     assert 'topics.retention is "400 d"' in " ".join(meter.run.attempt("topics").out.split())
@@ -26,14 +26,14 @@ def test_outputs_are_raised_to_the_retention_and_never_shortened(simulate):
 
 
 def test_without_the_setting_outputs_follow_the_raw_topic(simulate):
-    meter = Meter(simulate)
+    meter = Meter(simulate, source=BEHIND_INGEST)
     meter.keep(400, "in")
     meter.command("topics", "--apply")
     assert [meter.kept_days()[name] for name in OUTPUTS] == [400] * 4
 
 
 def test_without_the_setting_only_an_output_that_a_window_outlives_is_raised(simulate):
-    meter = Meter(simulate)
+    meter = Meter(simulate, source=BEHIND_INGEST)
     meter.keep(40, "results")
     meter.command("topics", "--apply")
     assert [meter.kept_days()[name] for name in ("in", *OUTPUTS)] == [7, 40, 69, 69, 69]
@@ -123,7 +123,7 @@ def test_a_start_is_refused_while_the_unit_of_times_can_still_be_corrected(simul
 
 
 def test_a_position_in_the_clean_topic_names_its_raw_record(simulate):
-    meter = Meter(simulate, KEPT)
+    meter = Meter(simulate, KEPT, source=BEHIND_INGEST)
     event = meter.send(5)
     [clean] = meter.run.read("shop.clean")
     origin = f"shop.clean:{clean.partition()}:{clean.offset()}"

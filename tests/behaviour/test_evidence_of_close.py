@@ -10,7 +10,7 @@ from surecount.audit.proofs.copies import earlier
 from surecount.history.journal.reading import read_journal
 from surecount.history.periods.statement import summary
 from tests.simulation.histories.rules import ms_of
-from tests.simulation.meter import JANUARY, Meter
+from tests.simulation.meter import FORGETS, JANUARY, Meter
 
 KEPT = '[topics]\nretention = "400 d"\n'
 FEBRUARY = ("--from", "2025-02-01", "--to", "2025-03-01")
@@ -130,7 +130,7 @@ def test_a_snapshot_that_repeats_billed_rows_is_refused_until_a_recount(simulate
 
 
 @pytest.mark.parametrize(
-    ("source", "amount", "is_refused"), [(REMEMBERS, 2, True), ("", 1, True), ("", 2, False)], ids=repr
+    ("source", "amount", "is_refused"), [(REMEMBERS, 2, True), (FORGETS, 1, True), (FORGETS, 2, False)], ids=repr
 )
 def test_an_id_of_an_earlier_period_is_another_event_only_if_it_is_forgotten_and_differs(
     simulate, source, amount, is_refused
@@ -179,7 +179,7 @@ def test_a_lower_bound_is_refused_until_a_recount_and_is_never_shown_as_proven(s
 
 
 def test_the_recount_of_one_aggregate_brings_no_doubt_about_old_copies_back(simulate):
-    meter = Meter(simulate, KEPT)
+    meter = Meter(simulate, KEPT, source=FORGETS)
     event = meter.send(1)
     leap(meter, "2025-02-02")
     meter.send(1, at="2025-01-01", id=event)

@@ -18,7 +18,7 @@ from tests.behaviour import test_bills, test_dead_ends, test_remember
 from tests.behaviour.test_bills import KEPT
 from tests.simulation import commands
 from tests.simulation.histories.rules import ms_of
-from tests.simulation.meter import JANUARY, PIPELINE, Meter
+from tests.simulation.meter import BEHIND_INGEST, FORGETS, JANUARY, PIPELINE, Meter
 
 FIRST = "2025-01-01"
 NOON = ms_of(f"{FIRST}T12:00:00Z")
@@ -28,13 +28,8 @@ TOO_OLD = ("rejects replay", "--reason", "beyond_horizon")
 
 
 @pytest.fixture
-def simulate(simulate):
-    return lambda toml: simulate(toml.replace("[source]", '[source]\ndeduplicate = "inline"'))
-
-
-@pytest.fixture
 def meter(simulate):
-    meter = Meter(simulate, KEPT)
+    meter = Meter(simulate, KEPT, source=FORGETS)
     meter.live_until("2025-01-02")
     return meter
 
@@ -69,8 +64,8 @@ def lose_the_list(meter):
         test_remember.test_a_day_that_is_sent_again_counts_its_missed_events_once,
     ],
 )
-def test_as_with_ingest(simulate, story):
-    story(simulate)
+def test_behind_ingest_as_inline(simulate, story):
+    story(lambda toml: simulate(toml.replace("[source]", f"[source]\n{BEHIND_INGEST}")))
 
 
 def test_the_copy_that_has_counted_wins_a_recount_although_others_are_older(meter):

@@ -10,7 +10,7 @@ from itertools import count
 import pytest
 
 from tests.simulation.histories.rules import DAY
-from tests.simulation.meter import JANUARY
+from tests.simulation.meter import FORGETS, JANUARY
 from tests.simulation.owner import FEBRUARY, INGEST, INLINE, MODES, NO_IDS, REBUILD, Owner
 
 
@@ -111,7 +111,7 @@ def test_an_outdated_file_reads_the_current_generation_and_writes_nothing(simula
 
 
 def test_events_that_a_recount_had_taken_in_count_again(simulate):
-    owner = Owner(simulate)
+    owner = Owner(simulate, f"{INLINE}\n{FORGETS}")
     owner.send(700, at="2025-01-10")
     owner.send(800, at="2025-02-02", env="eu")
     owner.skip_to("2025-02-04")
@@ -125,7 +125,7 @@ def test_events_that_a_recount_had_taken_in_count_again(simulate):
 
 
 def test_old_events_are_recounted_in_a_month_that_a_silent_partition_keeps_open(simulate):
-    owner = Owner(partial(simulate, partitions=2), f'{INLINE}\nidle_after = "5 min"', has_past=False)
+    owner = Owner(partial(simulate, partitions=2), f'{INLINE}\n{FORGETS}\nidle_after = "5 min"', has_past=False)
     owner.skip_to("2025-01-12")
     last = {"id": "last", "ts": owner.world.now_ms, "customer": "ada", "env": "live", "amount": 1}
     owner.run.produce("shop.in", json.dumps(last), partition=1)
@@ -144,7 +144,7 @@ def test_old_events_are_recounted_in_a_month_that_a_silent_partition_keeps_open(
 
 
 def test_an_open_month_that_lacks_old_events_is_named_with_its_recount(simulate):
-    owner = Owner(simulate, has_past=False)
+    owner = Owner(simulate, f"{INLINE}\n{FORGETS}", has_past=False)
     owner.skip_to("2025-01-20")
     owner.send(1)
     owner.set_generation(2)

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from tests.simulation.flink.sources import Source
-from tests.simulation.meter import JANUARY
+from tests.simulation.meter import FORGETS, JANUARY
 from tests.simulation.owner import INLINE, REBUILD, Owner
 
 MONTHLY = '"monthly"\nkey = ["customer"]'
@@ -51,7 +51,7 @@ def test_a_new_key_shows_how_the_open_month_falls(simulate, has_totals):
 
 
 def test_records_that_the_old_generation_has_not_counted_yet_are_no_doubt(simulate):
-    owner = Owner(simulate)
+    owner = Owner(simulate, f"{INLINE}\n{FORGETS}")
     owner.send(700, at="2025-01-10")  # too old
     owner.command("stop")
     owner.send(50, at="2025-01-31")

@@ -17,7 +17,6 @@ USAGE = """
 topics = ["NAME.in"]
 event_time = { field = "ts", unit = "ms" }
 event_id = "id"
-deduplicate = "ingest"
 horizon = "1 h"
 remember = "30 d"
 out_of_orderness = "0 s"

@@ -18,6 +18,7 @@ def pipeline(*, event_time: Any = None, **source: Any) -> Pipeline:
             "source": {
                 "topics": ["shop.orders"],
                 "event_time": event_time or {"field": "ts"},
+                "max_ahead": "1 min",
                 "max_value": "4 KiB",
                 **source,
             },

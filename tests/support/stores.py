@@ -21,8 +21,9 @@ RAW = "raw", 0
 HOUR = 3_600_000
 SOURCE = {"topics": ["raw"], "event_id": "id", "deduplicate": "inline", "horizon": "1 h"}
 PIPELINE = parse(
-    {"name": "shop", "source": SOURCE, "aggregate": [{"name": "a", "key": ["k"], "window": "1 h"}]}, "test"
+    {"name": "shop", "source": SOURCE, "aggregate": [{"name": "a", "key": ["k"], "window": "1 h"}]}, "test", stored=True
 )
+"""As a run of 0.5.0 has it: no id is remembered beyond the horizon."""
 VERSIONS = (ConfigVersion(PIPELINE),)
 
 

@@ -21,8 +21,6 @@ from surecount.operate.chaos.seen import TimelineEvent
 
 # Events for the recoveries, which do not count as time of fault injection.
 _SPARE_MINUTES = 30
-# A producer whose clock is slow delays the watermark by as much, and a run has only minutes to judge its windows.
-_MAX_CLOCK_ERROR_MS = 30_000
 
 
 @dataclass(frozen=True)
@@ -79,7 +77,8 @@ class Request:
 def load_options(pipeline: Pipeline, request: Request, start_ms: int) -> Options:
     """Return the generator's options for a run that begins at ``start_ms``, in ms since 1970."""
     disorder_ms = pipeline.source.out_of_orderness // 2
-    clock_error_ms = min(pipeline.source.max_ahead // 2, _MAX_CLOCK_ERROR_MS)
+    # A slow clock delays the watermark by as much, and a run has only minutes to judge its windows.
+    clock_error_ms = pipeline.source.clock_slack // 2
     return Options(
         events=int(request.rate * 60 * (request.minutes + _SPARE_MINUTES)), keys=request.keys, rate=request.rate,
         seed=request.seed, late=0.005, bad=0.005, duplicates=0.01 if pipeline.deduplicates else 0.0,

@@ -211,7 +211,7 @@ def produce(
 def test_status_reports_running_jobs_without_results(make: Callable[..., Running]) -> None:
     """One job rejects most records. The windows of the other wait for a partition that is an hour behind."""
     rejecting = make(REJECTING, partitions=1)
-    waiting = make(PIPELINE.replace('idle_after = "5 s"', 'idle_after = "10 s"\nmax_ahead = "1 min"'))
+    waiting = make(PIPELINE.replace('idle_after = "5 s"', 'idle_after = "10 s"'))
     alter(
         rejecting.pipeline.kafka, f"{rejecting.pipeline.name}.in", "message.timestamp.after.max.ms", str((1 << 63) - 1)
     )

@@ -15,8 +15,6 @@ PIPELINE = """
 topics = ["NAME.in"]
 event_time = { field = "ts", unit = "ms" }
 event_id = "id"
-deduplicate = "inline"
-horizon = "1 d"
 idle_after = "1 h"
 
 [checkpoint]

@@ -22,7 +22,7 @@ CLEAN, REJECTS, DUPLICATE = "shop.clean", "shop.rejects", "twice"
 
 
 def shop(horizon=2, remember=100, *, lists_duplicates=False):
-    """Durations are in hours."""
+    """Durations are in hours. Without ``remember``, it is a stored run of a release up to 0.5.0."""
     source = {"pathway": [{"name": "web", "topics": ["a", "b"]}], "event_time": {"field": "ts"}, "event_id": "id"}
     source |= {
         "deduplicate": "ingest",
@@ -31,7 +31,7 @@ def shop(horizon=2, remember=100, *, lists_duplicates=False):
     }
     aggregate = [{"name": "all", "key": [], "window": "1 h"}]
     topics = {"duplicates": DUPLICATE} if lists_duplicates else {}
-    return parse({"name": "shop", "source": source, "aggregate": aggregate, "topics": topics}, "test")
+    return parse({"name": "shop", "source": source, "aggregate": aggregate, "topics": topics}, "test", stored=True)
 
 
 class Ingest:

@@ -110,7 +110,8 @@ def test_what_cannot_be_checked_is_named(kafka):
         [
             "this pipeline file finds no event id in 1 of the rejects",
             "an open transaction hides the newest records of shop.clean",
-            "shop.clean no longer has its records before about 2026-09-21T14:14:00Z",
+            "shop.clean no longer has its records before about 2026-09-21T14:14:00Z; "
+            "ingest still drops a copy if source.remember has kept its id",
             "this pipeline file finds no event id in 1 of the records of shop.clean",
         ],
     )
