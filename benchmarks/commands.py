@@ -47,7 +47,7 @@ from benchmarks import (
 )
 from benchmarks.cases import CASES
 from benchmarks.drills.run import run as run_drills
-from benchmarks.live import backlog
+from benchmarks.live import backlog, footprint
 from benchmarks.live import beside_sql as live
 from benchmarks.live.report import load as load_live_runs
 from benchmarks.live.runs import Schedule
@@ -177,6 +177,19 @@ def backlog_command(
 ) -> None:
     """Compare the CPU time that a backlog of the reference meter takes on one subtask and on several."""
     backlog.run(context.obj, backlog.Plan(subtasks or (1, 8), events, rounds, warm_up, limit, profile))
+
+
+@app.command("footprint")
+def footprint_command(
+    context: typer.Context,
+    events: Annotated[int, typer.Option(min=1_000, help="Set the number of events.")] = 6_000_000,
+    days: Annotated[
+        int | None, typer.Option(min=1, help="Spread them over so many days. Default: 1,000 a second.")
+    ] = None,
+    limit: Annotated[int, typer.Option(help="Cancel a job after this many seconds.")] = 600,
+) -> None:
+    """Measure memory and disk of the reference meter with default settings, beside the model of `surecount size`."""
+    footprint.run(context.obj, events, days, limit)
 
 
 @app.command("tenfold")

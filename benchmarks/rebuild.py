@@ -12,6 +12,7 @@ from pathlib import Path
 
 from benchmarks.live import reference
 from benchmarks.live.backlog import filled
+from benchmarks.meter.records import Records
 from benchmarks.session import Session
 from benchmarks.stage import Stage
 from benchmarks.tables import markdown
@@ -42,7 +43,7 @@ def _measure(on: Stage, events: int, *, rebuilds: bool = True) -> tuple[float, f
     """Submit a pipeline and wait until it has committed the backlog. Then rebuild it, while it runs."""
     name = f"rebuild{uuid.uuid4().hex[:8]}"
     file = on.folder / f"{name}.toml"
-    with filled(on, events) as backlog:
+    with filled(on, Records(events), events) as backlog:
         body = f'{reference.toml(backlog.topic)}\n[kafka]\nbootstrap_servers = "{on.stack.bootstrap_servers}"\n'
         file.write_text(f'name = "{name}"\n{body}')
         began = time.monotonic()

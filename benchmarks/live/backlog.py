@@ -61,8 +61,11 @@ class Cost:
 
 
 @dataclass(frozen=True)
-class _Backlog:
+class Backlog:
+    """A topic, the number of its records, and the right results."""
+
     topic: str
+    records: int
     results: pa.Table
 
 
@@ -72,7 +75,7 @@ def run(session: Session, plan: Plan) -> None:
     peer = Ours(on)
     wholes: dict[int, list[Cost]] = {subtasks: [] for subtasks in plan.subtasks}
     starts: dict[int, list[Cost]] = {subtasks: [] for subtasks in plan.subtasks}
-    with filled(on, plan.events) as many, filled(on, FEW) as few:
+    with filled(on, Records(plan.events), plan.events) as many, filled(on, Records(FEW), FEW) as few:
         if plan.warm_up:
             _cost(peer, many, plan.subtasks[0], plan)
         for number in range(plan.rounds):
@@ -106,25 +109,28 @@ def table(wholes: Mapping[int, Sequence[Cost]], starts: Mapping[int, Sequence[Co
 
 
 @contextmanager
-def filled(on: Stage, events: int) -> Iterator[_Backlog]:
-    """Fill a topic with what the reference meter has got until a minute ago, at 1,000 events a second."""
+def filled(on: Stage, records: Records, span_ms: int) -> Iterator[Backlog]:
+    """Fill a topic with what the reference meter has got in ``span_ms``, until a minute ago."""
     topic = f"backlog-{uuid.uuid4().hex[:8]}"
-    drawn = draw(Records(events), span_ms=events)
-    start_ms = time.time_ns() // 1_000_000 - 60_000 - events
+    drawn = draw(records, span_ms)
+    start_ms = time.time_ns() // 1_000_000 - 60_000 - span_ms
     times = drawn.ms + start_ms
-    with err.status(f"generating {events:,} events"), producing(on.stack.bootstrap_servers, topic, PARTITIONS) as send:
+    with (
+        err.status(f"generating {records.events:,} events"),
+        producing(on.stack.bootstrap_servers, topic, PARTITIONS) as send,
+    ):
         for first in range(0, len(drawn.event), SLICE):
             values = reference.values(drawn, drawn.event[first : first + SLICE], times)
             stamps = (drawn.arrival_ms[first : first + SLICE] + start_ms).tolist()
             for partition in range(PARTITIONS):
                 send(partition, stamps[partition::PARTITIONS], values[partition::PARTITIONS])
     try:
-        yield _Backlog(topic, reference.truth(drawn, times))
+        yield Backlog(topic, records.count, reference.truth(drawn, times))
     finally:
         on.delete([topic])
 
 
-def _cost(peer: Ours, backlog: _Backlog, subtasks: int, plan: Plan) -> Cost:
+def _cost(peer: Ours, backlog: Backlog, subtasks: int, plan: Plan) -> Cost:
     name = f"backlog{uuid.uuid4().hex[:8]}"
     pids = list(peer.cluster())
     profile = Profile(peer.host) if plan.profile else None

@@ -74,9 +74,11 @@ def submitted(peer: Peer, name: str, topic: str, subtasks: int) -> AbstractConte
 
 
 @contextmanager
-def of_surecount(peer: Ours, name: str, topic: str, subtasks: int, *, bounded: bool = False) -> Iterator[Submitted]:
-    """The same for surecount alone, whose job may be ``bounded``."""
-    pipeline, file = peer.stage.pipeline(name, reference.toml(topic))
+def of_surecount(
+    peer: Ours, name: str, topic: str, subtasks: int, *, bounded: bool = False, ids: str = reference.LONG_MEMORY
+) -> Iterator[Submitted]:
+    """The same for surecount alone, whose job may be ``bounded``. ``ids`` has the settings of deduplication."""
+    pipeline, file = peer.stage.pipeline(name, reference.toml(topic, ids))
     outputs = [pipeline.topics.results, pipeline.topics.corrections]
     try:
         run = FlinkRun(peer.host, peer.submit(file, "aggregate", slots=subtasks, bounded=bounded))

@@ -38,8 +38,10 @@ SETTINGS = {
     "pekko.ask.timeout": "2 min",
 }
 """The Flink settings of the one TaskManager, on which both programs run."""
+LONG_MEMORY = 'deduplicate = "inline"\nhorizon = "1 d"\nremember = "400 d"'
+USERS = 100
+"""Of each customer."""
 
-_USERS = 100
 _HOUR_MS = 3_600_000
 _BEFORE_TIME = (
     f'{{"specversion":"1.0","id":"<id>","source":"api-gateway","type":"{TYPE}<type>","subject":"{CUSTOMER}<customer>",'
@@ -50,9 +52,7 @@ _SOURCE = """
 [source]
 topics = ["{topic}"]
 format = "cloudevents"
-deduplicate = "inline"
-horizon = "1 d"
-remember = "400 d"
+{ids}
 
 [topics]
 retention = "400 d"
@@ -88,9 +88,9 @@ _MEASURES = ["count", "sum", "max", "distinct"]
 _ABSENT = -1
 
 
-def toml(topic: str) -> str:
-    """Return the pipeline file, without name and ``[kafka]``."""
-    parts = [_SOURCE.format(topic=topic, checkpoint_s=CHECKPOINT_S)]
+def toml(topic: str, ids: str = LONG_MEMORY) -> str:
+    """Return the pipeline file, without name and ``[kafka]``. ``ids`` has the settings of deduplication."""
+    parts = [_SOURCE.format(topic=topic, ids=ids, checkpoint_s=CHECKPOINT_S)]
     for name, kind in TYPES.items():
         parts.append(_AGGREGATE.format(name=name, kind=kind))
         parts.append(_OF_MONTHLY if name in MONTHLY else _OF_HOURLY)
@@ -186,7 +186,7 @@ def _texts(drawn: Drawn, rows: Ints) -> dict[str, pa.Array]:
 
 def _users(ids: NDArray[np.uint8]) -> Ints:
     """Return each event's user, which follows from its random id."""
-    return (ids[:, 0].astype(np.int64) * 256 + ids[:, 1]) % _USERS
+    return (ids[:, 0].astype(np.int64) * 256 + ids[:, 1]) % USERS
 
 
 def _digits(numbers: Ints) -> pa.Array:

@@ -11,7 +11,6 @@ from rich.console import Group, RenderableType
 from rich.text import Text
 
 from surecount.cli.console import AsJson, PipelineFile, Trimmed, indented, out, parsed_option, print_json, table
-from surecount.cluster.kafka.settings import KAFKA_RETENTION_MS
 from surecount.errors import SurecountError
 from surecount.model import config
 from surecount.operate.lifecycle.sizing import Estimate, Load, Need, estimate
@@ -27,7 +26,7 @@ def size(
     value_bytes: Annotated[int, typer.Option(min=0, help="Expect values of this mean size.")],
     key_bytes: Annotated[int, typer.Option(min=0, help="Expect texts of this mean size in keys.")] = 16,
     retention: Annotated[
-        str | None, typer.Option(help="Keep records in Kafka for this long; default: topics.retention, or 7 d.")
+        str | None, typer.Option(help="Keep records in Kafka for this long; default: as new topics do.")
     ] = None,
     replicas: Annotated[int, typer.Option(min=1, help="Keep this many replicas of each topic.")] = 3,
     slots: Annotated[int, typer.Option(min=1, help="Give each TaskManager up to this many slots.")] = 2,
@@ -45,7 +44,7 @@ def size(
     state.placement, it plans a new pipeline: set "hashed" for one that surecount 0.3.0 or earlier has started.
     """
     loaded = config.load(pipeline)
-    stated_ms = KAFKA_RETENTION_MS if loaded.topics.retention is None else loaded.topics.retention
+    stated_ms = loaded.memory if loaded.topics.retention is None else loaded.topics.retention
     retention_ms = stated_ms if retention is None else parsed_option("--retention", config.parse_duration, retention)
     if not math.isfinite(rate):
         raise SurecountError(f"--rate {rate}: not a rate", "write 1000 for a thousand records a second")

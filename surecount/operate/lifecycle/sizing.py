@@ -232,13 +232,26 @@ def state_bytes(pipeline: Pipeline, load: Load) -> int:
 
 
 def distinct_bytes(pipeline: Pipeline, load: Load) -> int:
-    """Return the most that the sets of distinct values take: those of open windows, and those within the horizon."""
+    """Return the most that the sets of distinct values take, in open and in closed windows."""
     total = 0.0
     for aggregate in _with_distinct(pipeline):
-        kept = _windows(aggregate, pipeline.source.out_of_orderness + pipeline.source.horizon)
-        records = load.rate * aggregate.window.longest_ms / 1000
-        total += kept * len(aggregate.with_sets) * measure_sizes.set_bytes(records, load.values, pipeline.state.buckets)
+        records = _records_with_values(pipeline, aggregate, load)
+        of_window = len(aggregate.with_sets) * measure_sizes.set_bytes(records, load.values, pipeline.state.buckets)
+        total += _windows_with_sets(pipeline, aggregate) * of_window
     return round(total)
+
+
+def _records_with_values(pipeline: Pipeline, aggregate: Aggregate, load: Load) -> float:
+    """Return the records of a window with sets. Aggregates that cannot count the same record divide the rate."""
+    with_distinct = _with_distinct(pipeline)
+    part = _most_counting(with_distinct) / len(with_distinct)
+    return part * load.rate * aggregate.window.longest_ms / 1000
+
+
+def _windows_with_sets(pipeline: Pipeline, aggregate: Aggregate) -> int:
+    """Return how many windows have their sets at most."""
+    source = pipeline.source
+    return _windows(aggregate, source.out_of_orderness + aggregate.window.sets_kept_ms(source.horizon))
 
 
 def _with_distinct(pipeline: Pipeline) -> list[Aggregate]:
@@ -384,7 +397,7 @@ def _disk(pipeline: Pipeline, load: Load) -> Iterator[Need]:
     why = "keys, windows and buckets" + (", and event ids" if pipeline.deduplicates else "")
     yield Need("disk", "state, on all TaskManagers", state, "B", why)
     if sets:
-        yield Need("disk", "of which distinct values", sets, "B", "of open windows, and within the horizon")
+        yield Need("disk", "of which distinct values", sets, "B", "of open and recently closed windows")
     if remembered:
         yield Need("disk", "of which remembered ids", id_state_bytes(0, remembered), "B", "beyond the horizon")
     yield Need("disk", "checkpoints", _KEPT_CHECKPOINTS * state, "B", "three kept, one being written")
@@ -406,7 +419,7 @@ def _open_in_audit(pipeline: Pipeline, load: Load) -> audit_sizes.Open:
         records = load.rate * window_s
         in_window = len(aggregate.with_sets) * min(records, load.values or records)
         rows += _windows(aggregate, source.out_of_orderness) * _keys(load, aggregate)
-        values += _windows(aggregate, source.out_of_orderness + source.horizon) * in_window
+        values += _windows_with_sets(pipeline, aggregate) * in_window
         new_values += in_window / window_s
     return audit_sizes.Open(rows, values, new_values)
 

@@ -41,3 +41,10 @@ def test_it_plans_a_given_parallelism_and_says_how_uneven_that_is(shop: Path) ->
     assert "aggregate can use 16 subtasks (16 buckets, even placement); at parallelism 5, the busiest has 4" in shown
     subtasks = json.loads(invoke("size", shop, *LOAD, "--parallelism", 5, "--json"))["subtasks"]["aggregate"]
     assert (subtasks["usable"], subtasks["busiest_share"]) == (16, 1.25)
+
+
+def test_topics_keep_their_records_for_the_memory_of_the_pipeline(shop: Path) -> None:
+    shop.write_text(
+        'name = "p"\n[source]\ntopics = ["in"]\n[[aggregate]]\nname = "a"\nkey = []\nwindow = "1 month"\n', "utf-8"
+    )
+    assert invoke("size", shop, *LOAD) == invoke("size", shop, *LOAD, "--retention", "69 d")

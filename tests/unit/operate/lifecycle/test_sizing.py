@@ -14,7 +14,7 @@ import pytest
 from surecount.engine.decoding.columns import Columns
 from surecount.model import config
 from surecount.model.config import Pipeline
-from surecount.operate.lifecycle import cpu_model, sizing
+from surecount.operate.lifecycle import cpu_model, measure_sizes, sizing
 from surecount.operate.lifecycle.sizing import MIB, Load, estimate
 from tests.support.window_logs import WindowsOperator
 
@@ -54,7 +54,7 @@ def test_the_time_of_one_slot_is_as_measured(records: int, load: Load, aggregate
 
 def test_the_time_of_ingest_is_as_measured() -> None:
     """5,000,000 events, and duplicates of 10 % of them."""
-    shop = pipeline(event_id=["id"])
+    shop = pipeline(event_id=["id"], deduplicate="ingest")
     each = sizing.seconds_per_record(shop, shop.ingest_job, LOAD)
     assert sizing.START_S + 5_500_000 * each == pytest.approx(48.8, rel=0.1)
 
@@ -76,7 +76,8 @@ def test_the_state_of_open_windows_is_as_large_as_the_jobs_code_makes_it() -> No
 )
 def test_memory_and_state_of_event_ids_are_as_measured(within: int, beyond: int, worker: float, state: float) -> None:
     """The peaks of the benchmark ``ids``."""
-    modelled = sizing.worker_bytes(pipeline(event_id=["id"]), replace(LOAD, value_bytes=36), within)
+    shop = pipeline(event_id=["id"], deduplicate="ingest")
+    modelled = sizing.worker_bytes(shop, replace(LOAD, value_bytes=36), within)
     assert worker < modelled < 1.25 * worker
     assert 0.95 * state < sizing.id_state_bytes(within, beyond) < 1.5 * state
 
@@ -92,6 +93,13 @@ def meter(**source: str) -> Pipeline:
 METER_LOAD = Load(rate=1_000, keys=10_000, value_bytes=200, values=1_000_000)
 
 
+def test_by_default_a_monthly_meter_has_a_day_of_ids_in_memory_and_69_days_on_disk() -> None:
+    found = needs(meter(), METER_LOAD)
+    assert sizing.ids(meter(), METER_LOAD) == 86_400_000
+    assert found["of which remembered ids"] == 69 * 86_400_000 * sizing.REMEMBERED_ID_BYTES
+    assert (found["slots"], found["whole process"] < 8e9) == (1, True)
+
+
 def test_a_meter_that_remembers_400_days_fits_a_taskmanager_of_8_gb() -> None:
     found = needs(meter(horizon="1 d", remember="400 d"), METER_LOAD)
     assert (found["TaskManagers"], found["whole process"] < 8e9) == (1, True)
@@ -99,7 +107,7 @@ def test_a_meter_that_remembers_400_days_fits_a_taskmanager_of_8_gb() -> None:
 
 
 def test_an_id_takes_4_bytes_of_a_worker_within_the_horizon_and_only_disk_and_indexes_beyond() -> None:
-    day, two_days = (needs(meter(horizon=horizon), METER_LOAD) for horizon in ("1 d", "2 d"))
+    day, two_days = (needs(meter(horizon=horizon, remember=horizon), METER_LOAD) for horizon in ("1 d", "2 d"))
     remembering = needs(meter(horizon="1 d", remember="2 d"), METER_LOAD)
     assert two_days["managed, Python"] - day["managed, Python"] == day["slots"] * 4 * 86_400_000
     assert remembering["managed, Python"] == day["managed, Python"]
@@ -115,7 +123,7 @@ def needs(configured: Pipeline, load: Load) -> dict[str, int]:
 )
 @pytest.mark.parametrize("ingest", [False, True])
 def test_more_load_never_needs_less(more: dict[str, Any], ingest: bool) -> None:
-    configured = pipeline(event_id=["id"]) if ingest else pipeline()
+    configured = pipeline(event_id=["id"], deduplicate="ingest") if ingest else pipeline()
     before, after = needs(configured, LOAD), needs(configured, replace(LOAD, **more))
     # Ids are spread over more workers, if ingest has more slots.
     spread = {"managed, Python", "whole process"}
@@ -193,6 +201,25 @@ def test_distinct_values_take_disk_for_the_horizon_and_no_more_memory_as_they_gr
     assert "without --values" in estimate(hour, LOAD).warnings[0]
 
 
+def test_distinct_values_stay_for_one_more_window_whatever_the_horizon() -> None:
+    load = replace(LOAD, rate=1)
+    month = measure_sizes.VALUE_STATE_BYTES * 31 * 86_400
+    # The open month, the one before, and for the seconds of out_of_orderness the one before that.
+    assert sizing.distinct_bytes(metered("1 month", "1 s", distinct=["user"]), load) == 3 * month
+
+
+def test_aggregates_of_different_event_types_divide_the_distinct_values() -> None:
+    def of_types(*types: str) -> int:
+        usage = {"key": [], "distinct": ["user"], "window": "1 h"}
+        aggregates = [
+            {"name": f"a{number}", "where": [{"field": "type", "equals": kind}], **usage}
+            for number, kind in enumerate(types)
+        ]
+        return sizing.distinct_bytes(config.parse({**SHOP, "aggregate": aggregates}, "p.toml"), LOAD)
+
+    assert of_types("a") == of_types("a", "b") == of_types("a", "a") / 2
+
+
 def test_a_month_has_few_results_and_outlasts_the_retention() -> None:
     month = metered("1 month", zone="Europe/Berlin", sum=["n"])
     assert needs(month, LOAD)["p.results"] < needs(metered("1 day", sum=["n"]), LOAD)["p.results"] / 27
@@ -221,7 +248,7 @@ LARGE_LOAD = Load(rate=100_000, keys=1_000_000, value_bytes=200, parallelism=16)
 
 def test_a_record_costs_only_in_the_aggregates_that_can_count_it() -> None:
     """Row 2 of the benchmark ``meter`` took 11.3 s. Its customers are uneven, so a batch has fewer keys."""
-    each, shared = typed_meter(), typed_meter(types=1)
+    each, shared = (typed_meter(types=types, deduplicate="ingest") for types in (12, 1))
     times = [sizing.seconds_per_record(meter, meter.aggregate_job, METER_LOAD) for meter in (each, shared)]
     assert 11.3 < sizing.START_S + 3_150_000 * times[0] < 1.5 * 11.3
     assert times[1] > 2 * times[0]
@@ -257,7 +284,7 @@ def test_the_docs_plan_the_large_meter_as_the_model_does() -> None:
         | {"where": [{"field": "type", "equals": f"t{number}"}]}
         for number, kind in enumerate([{"window": "1 h"}, monthly] * 6)
     ]
-    source = {"topics": ["in"], "format": "cloudevents", "deduplicate": "inline", "horizon": "1 d", "remember": "400 d"}
+    source = {"topics": ["in"], "format": "cloudevents"}
     large = config.parse({"name": "p", "source": source, "aggregate": aggregates}, "p.toml")
     load = replace(LARGE_LOAD, values=10_000_000)
     found, least = needs(large, load), needs(large, replace(load, parallelism=None))
