@@ -458,7 +458,7 @@ class Client:
     ) -> Closed:
         """Freeze the windows that start in a time as the period ``name``, of all aggregates or of some.
 
-        It is refused while one of them is open, or if the audit finds a difference. Closing it again changes nothing.
+        It is refused unless the period is proven, or ``accept`` has each doubt's code. Repeating it changes nothing.
         ``audit`` is the ``--state`` folder of a continuous audit, which proves windows that Kafka has deleted.
         ``fresh`` counts all records again, and ignores stored subtotals.
         """

@@ -16,11 +16,11 @@ from surecount.cli.periods import print_period
 from surecount.cluster.flink.code import check_decode
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY
 from surecount.errors import SurecountError
+from surecount.history.evidence.closing import CODES
 from surecount.history.evidence.proven import is_proven
 from surecount.history.periods import bounds
 from surecount.model.config import parse_duration
 from surecount.operate.amend.close import Closed, Closer
-from surecount.operate.amend.close_doubts import CODES
 from surecount.operate.lifecycle import opening
 from surecount.operate.lifecycle.clusters import cluster_and_history, with_past
 
@@ -52,8 +52,8 @@ def close(
 ) -> None:
     """Freeze a period, with its totals, a digest and the audit's verdict.
 
-    It refuses while a window of the period is open, if the period lacks events or was counted by other rules, if it
-    overlaps another period in part, if a row is not exact, or if the audit finds a difference.
+    It exits with 0 only if the period is proven, or if --accept names the code of each doubt. It always refuses while
+    a window of the period is open, or if the audit finds a difference.
 
     `query --period NAME` then gives the same answer forever, and with --adjustments what came since.
     """

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import shutil
 import sys
+from collections.abc import Mapping
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, Any
 
 import typer
 
@@ -15,7 +16,8 @@ from surecount._util.wording import plural
 from surecount.cli.console import AsJson, PipelineFile, err, out, print_json
 from surecount.cli.rows import print_table
 from surecount.errors import SurecountError
-from surecount.history.evidence.proven import is_proven
+from surecount.history.evidence.proven import doubts_of, is_proven
+from surecount.history.evidence.verdict import Verdict
 from surecount.history.journal.entries import Close
 from surecount.history.journal.reading import read_journal
 from surecount.history.periods import stored
@@ -73,17 +75,31 @@ def print_period(close: Close) -> None:
         marked = "".join(f"; {count:,} marked {mark}" for mark, count in totals.get("marked", {}).items())
         lines.append(("totals", f"{name}: {rows}, {numbers_of(totals)}{marked}"))
     lines += [("audit", line) for line in close.audit["verdict"].splitlines()]
-    lines += [("unproven", line.removeprefix("unproven: ")) for line in close.audit["unproven"]]
-    if any(totals.get("marked") for totals in close.totals.values()):
-        lines.append(("unproven", "marked rows may not be exact"))
     lines += [("rejects", f"{number:,} {reason}") for reason, number in close.audit.get("rejects", {}).items()]
+    lines += [("dismissed", _dismissal(entry)) for entry in close.audit.get("dismissed", ())]
     lines += [("note", line) for line in close.audit["notes"]]
+    lines += [("unproven", f"{doubt.code}: {doubt.problem}") for doubt in doubts_of(close)]
     lines += [("accepted", ", ".join(close.accepted))] if close.accepted else []
+    lines += [("evidence", _parts(Verdict.of_dict(close.verdict)))] if close.verdict else []
     lines.append(("verdict", _verdict(close)))
     lines += [("digest", close.digest)] if close.digest else []
     for label, text in lines:
         style = "yellow" if label in ("unproven", "rejects", "accepted") else ""
         out.print(f"{label:<9} {text}", style=style, soft_wrap=True)
+
+
+def _dismissal(entry: Mapping[str, Any]) -> str:
+    rejects = ", ".join(f"{number:,} {reason}" for reason, number in entry["rejects"].items())
+    by = f" by {entry['by']}" if entry["by"] else ""
+    return visible(f"{rejects}{by}, in {entry['entry']}: {entry['note']}")
+
+
+def _parts(verdict: Verdict) -> str:
+    """Name the parts that have evidence, and then those that lack it."""
+    shown_parts = [name for name, part in verdict.parts.items() if not part.doubts]
+    doubted_parts = [name for name, part in verdict.parts.items() if part.doubts]
+    missing = f"; missing: {', '.join(doubted_parts)}" if doubted_parts else ""
+    return (", ".join(shown_parts) or "none") + missing
 
 
 @app.command()

@@ -123,7 +123,7 @@ def test_without_flink_the_results_tell_that_they_wait(simulate):
     owner = Outage(simulate)
     owner.lose_half_of_january("forgotten")
     nowhere = ("--flink", "http://127.0.0.1:1", "--timeout", "5 s")
-    for command in (CLOSE, ("audit",)):
+    for command in ((*CLOSE, "--accept", "no_ledger"), ("audit",)):
         assert WAITING in owner.refusal(*command, *nowhere), command
 
 

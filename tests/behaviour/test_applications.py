@@ -105,9 +105,8 @@ def test_a_start_without_state_is_refused_and_its_cure_counts_once(run, launcher
 @pytest.mark.usefixtures("launcher")
 def test_a_close_that_misses_the_cluster_names_the_option_that_proves_it(run, tmp_path):
     end_day(run)
-    missed = run.attempt("close", *FIRST_DAY, "--name", "missed", "--dir", tmp_path / "no stack", "--json").json()
-    assert not missed["proven"]
-    assert "name its cluster with --flink, and close these times again under another name" in missed["warnings"][0]
+    missed = run.attempt("close", *FIRST_DAY, "--name", "missed", "--dir", tmp_path / "no stack")
+    assert (missed.code, "name its cluster with --flink" in missed.err) == (2, True)
     assert proven_count(run) == 5
 
 

@@ -260,7 +260,7 @@ def test_close_refuses_a_copy_that_differs_or_counts_twice(meter, copy, said, wh
     follow_until(meter, "2025-01-20")
     meter.send(**copy, id="e2")
     follow_until(meter, "2025-02-05")
-    assert said in meter.refusal("close", *JANUARY, "--name", "jan", *where)
+    assert said in meter.refusal("close", *JANUARY, "--name", "jan", "--accept", "open_rejects", *where)
 
 
 @pytest.mark.parametrize("is_followed", [True, False])

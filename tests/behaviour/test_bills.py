@@ -35,13 +35,14 @@ def test_events_that_were_too_old_are_refused_until_a_recount_has_them(simulate)
     refusal = meter.refusal(*CLOSE)
     assert "1 event of the period was rejected as beyond_horizon" in refusal
     assert "surecount recount" in refusal and "--accept beyond_horizon" in refusal
-    accepted = meter.close("--dry-run", "--accept", "beyond_horizon")
-    assert (amount(accepted), accepted["accepted"]) == (273, ["beyond_horizon"])
+    accepted = meter.close("--dry-run", "--accept", "beyond_horizon", "--accept", "open_rejects")
+    assert (amount(accepted), accepted["accepted"]) == (273, ["beyond_horizon", "open_rejects"])
 
     meter.command("recount", *JANUARY, "--reason", "old events", "--yes")
+    meter.command("rejects dismiss", "--note", "no customer", "--yes")
     closed = meter.close()
     assert (amount(closed), closed["accepted"], closed["audit"]["unproven"]) == (773, [], [])
-    assert closed["audit"]["rejects"] == {"mistyped_field": 1}
+    assert [entry["rejects"] for entry in closed["audit"]["dismissed"]] == [{"mistyped_field": 1}]
     assert meter.ask("query", "monthly", "--period", "jan", "--adjustments")["complete"]
     meter.send(100, at="2025-01-11")
     assert not meter.ask("query", "monthly", "--period", "jan", "--adjustments", expect=1)["complete"]
@@ -80,7 +81,7 @@ def test_a_statement_lists_no_reject_that_recounts_have_taken_into_all_aggregate
     meter.upgrade("max = 100", "max = 1000")
     for aggregate, listed in (("monthly", 2), ("daily", 1)):
         meter.command("recount", *JANUARY, "--aggregate", aggregate, "--reason", "a higher limit", "--yes")
-        summary = meter.close("--dry-run", "--accept", "mixed_rules")
+        summary = meter.close("--dry-run", "--accept", "mixed_rules", "--accept", "open_rejects")
         assert (amount(summary, aggregate), [*summary["audit"]["rejects"].values()]) == (501, [listed])
 
 
@@ -95,7 +96,7 @@ def test_a_field_that_one_aggregate_no_longer_needs_is_a_change_for_all(simulate
     if has_reject:
         refusal = meter.refusal(*CLOSE)
         assert "daily was counted by other rules" in refusal
-        [hint] = [part for part in refusal.split("`") if part.startswith("surecount recount")]
+        hint, _of_rejects = [part for part in refusal.split("`") if part.startswith("surecount recount")]
         meter.command("recount", *hint.split()[3:], "--reason", "as advised", "--yes")
     closed = meter.close()
     assert (amount(closed), amount(closed, "daily"), closed["accepted"]) == (21, 21, [])
@@ -151,10 +152,10 @@ def test_the_continuous_audit_proves_a_bill_from_the_view_and_finds_a_changed_ro
     meter = Meter(simulate, is_followed=True)
     meter.send(93_318)
     meter.live_until("2025-02-03")
-    assert meter.close("--dry-run")["audit"]["unproven"]
+    assert "--accept unaudited" in meter.refusal(*CLOSE, "--dry-run")
     proven = meter.close("--dry-run", "--audit", "follow")
     assert (amount(proven), proven["source"]) == (93_318, "view")
-    assert [line for line in proven["audit"]["unproven"] if "rejects" not in line] == []
+    assert proven["proven"]
     change_the_view(meter)
     assert "the continuous audit finds a difference" in meter.refusal(*CLOSE, "--audit", "follow")
 
@@ -168,7 +169,7 @@ def test_a_new_view_marks_what_it_may_lack_and_explain_takes_the_statement(simul
     meter.live_until("2025-02-03")
     question = ("daily", "--key", "customer=ada", *JANUARY)
     assert "Kafka has deleted the records of shop.results until about 2025-" in meter.refusal("explain", *question)
-    meter.close()
+    meter.close("--audit", "follow")
     explained = meter.ask("explain", *question)
     assert (explained["verdict"], explained["written"]["sum"]) == ("adds_up", {"amount": 3_100})
     assert (explained["accounts"], explained["periods"]) == ({"result": 1, "counted": 1}, ["jan"])

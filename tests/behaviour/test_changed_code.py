@@ -118,7 +118,7 @@ def test_records_on_which_the_earlier_code_has_failed_need_a_recount(simulate):
     biller.deploy("tariff.py", TARIFF)
     biller.skip_to("2025-02-03")
 
-    assert "may have failed on valid records" in biller.refusal(*CLOSE)
+    assert "may have failed on valid records" in biller.refusal(*CLOSE, "--accept", "open_rejects")
     biller.command("recount", *JANUARY, *REASON)
     assert biller.proven_total() == 80
 
@@ -129,7 +129,7 @@ def test_code_that_accepts_other_records_needs_a_rebuild(simulate):
     biller.deploy("tariff.py", TARIFF)
     biller.skip_to("2025-02-03")
 
-    refusal = biller.refusal(*CLOSE)
+    refusal = biller.refusal(*CLOSE, "--accept", "open_rejects")
     assert "`surecount rebuild PIPELINE" in refusal and "surecount recount" not in refusal
     biller.rebuild()
     assert biller.proven_total() == 80

@@ -98,6 +98,7 @@ def test_what_an_earlier_release_has_counted_balances_and_is_refused_until_a_rec
     assert meter.ask("audit")["rejected_by_reason"] == {"missing_field": 1}
     assert meter.follow() == []
 
+    meter.command("rejects dismiss", "--note", "no id", "--yes")
     refusal = meter.refusal(*CLOSE, "--accept", "left_open")
     assert '1 id counts twice in the period: id "a" at shop.in:0:' in refusal and "--accept copies" in refusal
     assert 'id "" at shop.in:0:4 (amount 10) after shop.in:0:3 (amount 1)' in refusal
@@ -129,7 +130,7 @@ def test_copies_with_another_key_amount_or_window_are_refused_and_the_statement_
     meter.command("void", "--id", "key", *REASON)
     closed = meter.close("--accept", "copies")
     head = json.loads(meter.run.attempt("periods export", "jan").out.splitlines()[0])
-    assert (head["version"], head["accepted"], amount(closed)) == (3, ["copies"], 19)
+    assert (head["version"], head["accepted"], amount(closed)) == (4, ["copies"], 19)
     assert head["audit"]["copies"] == NO_COPIES | {"dropped": 3, "other_values": 1, "other_window": 1}
     assert "1 dropped copy differs in a key or an amount" in meter.command("periods show", "jan")
     meter.command("periods verify")
@@ -174,7 +175,7 @@ def test_a_statement_says_if_copies_may_be_deleted(make):
     meter.send(8, id="a", ts=NOON)
     leap(meter, "2025-02-03")
     meter.run.delete_before("shop.in", 4)
-    audit = meter.close("--dry-run")["audit"]
+    audit = meter.close("--dry-run", "--accept", "unaudited")["audit"]
     assert not audit["copies"]["complete"]
     assert any("not all copies were compared" in note for note in audit["notes"])
 

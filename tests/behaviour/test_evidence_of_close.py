@@ -220,7 +220,7 @@ def test_the_books_of_a_statement_are_of_its_period(simulate, mode):
             meter.send(1, id=event)
             meter.send("text")
             meter.send(1, env="test")
-    closed = meter.close()
+    closed = meter.close("--accept", "open_rejects")
     assert closed["totals"]["monthly"]["count"] == 5
     assert closed["audit"]["verdict"] == (
         "books balance: 7 records in = 5 in results + 0 in corrections + 1 rejected + 1 duplicate + 0 in open windows"

@@ -148,7 +148,7 @@ def test_answers_say_that_the_list_is_deleted(meter, has_later_records):
     voided = meter.run.attempt(*void, "--accept", "records_gone")
     assert (voided.json()["entries"][0]["taken"], "shop.dropped" in voided.err) == ([], True)
     assert "shop.dropped" in meter.ask(*TOO_OLD, "--dry-run")["warnings"][0]
-    assert meter.close("--accept", "beyond_horizon")["audit"]["unproven"]
+    assert meter.close("--accept", "beyond_horizon", "--accept", "unaudited")["audit"]["unproven"]
 
 
 def test_copies_of_a_relay_and_their_replays_keep_origin_and_time(simulate):

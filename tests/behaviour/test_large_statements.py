@@ -61,7 +61,7 @@ def test_the_sections_answer_as_the_whole_and_one_row_takes_few_of_them(closed, 
 
 
 def test_an_entry_with_sections_has_its_own_version(closed):
-    close = replace(closed[1], rules={})  # as release 0.4.0 has written it
+    close = replace(closed[1], rules={}, verdict={})  # as release 0.4.0 has written it
     assert [entries.to_dict(one)["version"] for one in (close, replace(close, parts={}))] == [2, 1]
 
 

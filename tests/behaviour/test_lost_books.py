@@ -72,9 +72,9 @@ def test_a_job_without_a_ledger_can_have_an_unproven_close(simulate):
     owner.send(1)
     owner.skip_to("2025-02-03")
     owner.lose_state()
-    closed = owner.close()
-    assert (closed["accepted"], closed["proven"]) == ([], False)
-    with_ledger, without_ledger = closed["warnings"]
-    assert "--flink" in with_ledger and "surecount rebuild" in without_ledger
+    refusal = owner.refusal("close", *JANUARY, "--name", "jan")
+    assert "--flink" in refusal and "surecount rebuild" in refusal
+    closed = owner.close("--accept", "no_ledger")
+    assert (closed["accepted"], closed["proven"]) == (["no_ledger"], False)
     assert closed["totals"]["monthly"]["sum"] == {"amount": 1}
     assert "no run ledger" in closed["audit"]["unproven"][0]

@@ -219,7 +219,8 @@ def test_records_that_a_start_has_given_up_leave_their_month_unproven(simulate):
     owner.command("start", "--accept", "records_gone")
     owner.skip_to("2025-02-03")
     owner.send(10)
-    assert any("deleted unread" in line for line in owner.close()["audit"]["unproven"])
+    assert "deleted unread" in owner.refusal("close", *JANUARY, "--name", "jan")
+    assert any("deleted unread" in line for line in owner.close("--accept", "records_gone")["audit"]["unproven"])
 
 
 def test_an_emptied_partition_and_a_retired_topic_do_not_spoil_the_present(simulate):
@@ -276,7 +277,7 @@ def test_a_topic_that_was_compacted_stays_a_doubt_for_that_time(simulate, how):
     owner = Owner(altered, has_past=False)
     owner.skip_to("2025-02-03")
     owner.send(10)
-    assert owner.close()["audit"]["unproven"] == [
+    assert owner.close("--accept", "records_gone")["audit"]["unproven"] == [
         "shop.in was compacted, so any of the records that it had then may be deleted"
     ]
     assert "was compacted" in owner.refusal("recount", *JANUARY, "--reason", "x", "--yes")

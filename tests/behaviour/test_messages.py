@@ -29,7 +29,7 @@ def test_a_month_is_told_in_its_zone_and_with_separators(simulate):
     meter.send(7_000)
     said = {
         "recount": meter.command("recount", *JANUARY, "--reason", "old events", "--yes"),
-        "close": meter.command("close", *JANUARY, "--name", "jan"),
+        "close": meter.command("close", *JANUARY, "--name", "jan", "--accept", "open_rejects"),
         "void": meter.command("void", "--id", large, "--reason", "a test", "--yes"),
         "journal": meter.command("journal"),
         "audit": meter.command("audit"),

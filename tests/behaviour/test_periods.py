@@ -93,7 +93,7 @@ def test_open_windows_cut_windows_and_differences_are_refused(shop: Shop) -> Non
     assert not read_journal(shop.pipeline).entries
     assert "no closed period" in shop.run("query", "--period", "day", expect=2)
     closed = shop.json("close", *later)
-    assert (closed["accepted"], closed["audit"]["balanced"]) == ([], True)
+    assert (closed["accepted"], closed["audit"]["balanced"]) == (["no_ledger"], True)
     assert closed["audit"]["unproven"] == [NO_LEDGER]
     assert not shop.json("audit", expect=1)["balanced"]
 
@@ -104,8 +104,9 @@ def test_rows_come_from_the_view_once_kafka_has_deleted_them(shop: Shop) -> None
     shop.run("view", "--once")
     shop.expire(shop.source, *shop.pipeline.topics.all)
     shop.count("ada", 25, [2])  # the view is behind, but not in the period
-    closed = shop.json("close", *DAY)
-    assert closed["source"] == "view" and "from the primary store" in closed["audit"]["unproven"][-1]
+    assert "from the primary store" in shop.run("close", *DAY, expect=1)
+    closed = shop.json("close", *DAY, "--accept", "unaudited")
+    assert (closed["source"], closed["accepted"]) == ("view", ["unaudited", "no_ledger"])
     assert closed["positions"][shop.pipeline.topics.results][0] == 5
     assert shop.run("periods export", "day").splitlines()[1:] == shop.run("periods export", "early").splitlines()[1:]
 
@@ -118,6 +119,7 @@ def test_rows_come_from_the_view_once_kafka_has_deleted_them(shop: Shop) -> None
     store.close()
     assert "because of view.keep" in shop.run("close", *DAY, "--name", "kept", "--accept", "view_gaps", expect=1)
     assert [*read_journal(shop.pipeline).periods] == ["early", "day"]
-    rest = shop.json("close", *DAY, "--from", "2025-11-01T06:00", "--name", "rest", "--accept", "view_gaps")
-    assert (rest["accepted"], rest["totals"]["usage"]["rows"]) == (["view_gaps"], 0)
+    gaps = ("--accept", "view_gaps", "--accept", "unaudited")
+    rest = shop.json("close", *DAY, "--from", "2025-11-01T06:00", "--name", "rest", *gaps)
+    assert (rest["accepted"], rest["totals"]["usage"]["rows"]) == (["view_gaps", "unaudited", "no_ledger"], 0)
     assert shop.json("query", "--period", "rest", "--group-by", "month")["rows"] == []

@@ -36,6 +36,8 @@ REASON = ("--reason", "a test", "--yes")
 INLINE = '[source]\ndeduplicate = "inline"\nremember = "400 d"'
 FORGETFUL = '[source]\ndeduplicate = "inline"\nremember = "3 d"'
 WITH_SETS = 'max = ["amount"]\ndistinct = ["amount"]'
+JUNK = ("--accept", "open_rejects")
+"""The meter's January has a reject."""
 
 
 def make(simulate, more=KEPT, source=INLINE):
@@ -131,7 +133,7 @@ def test_a_followed_close_reads_no_raw_record_of_its_month(meter, monkeypatch, a
     follow_until(meter, "2025-02-20")
 
     with raw_reads(monkeypatch) as read:
-        closed = meter.close()
+        closed = meter.close(*JUNK)
 
     assert read["2025-01"] == 0
     assert (closed["audit"]["proof"], closed["audit"]["unproven"]) == ("subtotals", [])
@@ -160,7 +162,7 @@ def test_a_followed_close_takes_the_numbers_of_a_spool_from_subtotals(meter, mon
     spool(meter, [5])
 
     with raw_reads(monkeypatch) as read:
-        meter.close()
+        meter.close(*JUNK)
 
     assert read["2025-01"] == 0
     assert meter.ask("audit")["spools"] == meter.ask("audit", "--fresh")["spools"]
@@ -283,7 +285,7 @@ def test_an_output_that_comes_after_its_window_was_followed_is_found(meter):
     result, *_ = results
     meter.run.produce("shop.results", result.value(), key=result.key())
 
-    assert "the audit finds a difference" in meter.refusal("close", *JANUARY, "--name", "jan")
+    assert "the audit finds a difference" in meter.refusal("close", *JANUARY, "--name", "jan", *JUNK)
 
 
 def test_a_stored_wrong_verdict_of_deduplication_is_found_each_time(meter, monkeypatch):
@@ -297,7 +299,7 @@ def test_a_stored_wrong_verdict_of_deduplication_is_found_each_time(meter, monke
 def test_a_copy_that_differs_is_found_in_subtotals_and_shown_from_kafka(meter):
     meter.send(70, id="e1")
     follow_until(meter, "2025-02-02")
-    refusal = meter.refusal("close", *JANUARY, "--name", "jan")
+    refusal = meter.refusal("close", *JANUARY, "--name", "jan", *JUNK)
     assert "1 dropped copy differs in a key or an amount" in refusal
     assert "70" in refusal
 
@@ -408,8 +410,8 @@ def test_a_gap_in_march_leaves_january_proven(simulate):
     follow_until(meter, "2025-03-11", "2025-04-02")
 
     assert meter.close("--audit", "follow")["audit"]["unproven"] == []
-    march = meter.ask("close", "--from", "2025-03-01", "--to", "2025-04-01", "--name", "mar", "--audit", "follow")
-    assert march["audit"]["unproven"]
+    march = ("--from", "2025-03-01", "--to", "2025-04-01", "--name", "mar", "--audit", "follow")
+    assert "--accept unaudited" in meter.refusal("close", *march)
 
 
 @pytest.mark.parametrize("known", ["nothing", "all times are valid", "a time is invalid"])

@@ -35,7 +35,8 @@ max = ["amount"]
 window = "1 h"
 """
 BEGIN = datetime(2025, 11, 1, tzinfo=UTC)
-DAY = ("--from", "2025-11-01", "--to", "2025-11-02", "--name", "day")
+DAY = ("--from", "2025-11-01", "--to", "2025-11-02", "--name", "day", "--accept", "no_ledger")
+"""The stand-in keeps no run ledger."""
 QUESTIONS = (("--json",), ("--csv",), ("--key", "customer=ada", "--group-by", "day", "--json"))
 _numbers = count()
 

@@ -47,6 +47,7 @@ from surecount.cluster.kafka.rights import Right
 from surecount.errors import SurecountError
 from surecount.feed.rejects.reading import Reject
 from surecount.history.deletions.outputs import deleted_from
+from surecount.history.evidence.input import cut_start
 from surecount.history.journal.generations import check_current
 from surecount.history.journal.log import Journal
 from surecount.history.journal.reading import DamagedError, read_journal
@@ -113,9 +114,11 @@ class Session:
         """Running totals wait for this: the store has to know which results Kafka has deleted."""
         self._looks = Looks()
         self._expired_s = float("-inf")
+        self._generation = _generation_of(pipeline)
+        self._has_seen_outputs = False
         self.store = Store(
             database, pipeline.name, shapes(pipeline), is_spare=is_spare, sets_kept_ms=pipeline.spec().sets_kept_ms,
-            read_results=partial(_read_results, pipeline), generation=_generation_of(pipeline),
+            read_results=partial(_read_results, pipeline), generation=self._generation,
         )  # fmt: skip
         self._group = f"{pipeline.name}.view.{self.store.id}"
         self._running: RunningReader | None = None
@@ -165,6 +168,7 @@ class Session:
         has_reached = all(self.positions[one].next_offset >= end for one, end in self._committed[1].items())
         if messages:
             self._looks.heard()
+            self._check_cut_start(messages)
         if has_reached and self._looks.take_turn():
             self._look()
         with rare_garbage_collection():
@@ -176,6 +180,14 @@ class Session:
             self.store.switch()
             raise FencedError(f"the tables of generation {self._pipeline.generation} answer from now on")
         return is_written
+
+    def _check_cut_start(self, messages: Sequence[Message]) -> None:
+        """A view may begin before the first run. That run notes what it lacks before it writes any output."""
+        if self._has_seen_outputs or all(message.error() for message in messages):
+            return
+        self._has_seen_outputs = True
+        if self._generation == FIRST and cut_start.noted(self._pipeline) is not None:
+            raise FencedError("the first run lacks raw records that Kafka had deleted")
 
     def _check_same_topics(self, database: Database) -> None:
         """Raise SurecountError if the tables have the outputs of other topics. They would count twice."""
@@ -360,7 +372,8 @@ def _with_times(pipeline: Pipeline, gaps: Sequence[Missing], kept: Ranges) -> li
 def _generation_of(pipeline: Pipeline) -> Generation:
     """Raises OtherGenerationError before the switch: the generation is not proven yet."""
     if pipeline.generation == 1:
-        return FIRST
+        cut = cut_start.noted(pipeline)
+        return FIRST if cut is None else Generation(1, cut.until)
     journal = read_journal(pipeline)
     check_current(pipeline, journal)
     assert journal.switch is not None

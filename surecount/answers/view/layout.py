@@ -65,18 +65,24 @@ def prepare(connection: Connection, tables: Tables, pipeline: str, generation: G
         tables.metadata.create_all(connection)
     owner = connection.scalar(select(tables.about.c.pipeline))
     if owner is None:
-        version = migrations.VERSION if generation == FIRST else migrations.REBUILT_VERSION
-        connection.execute(insert(tables.about), {"id": _token(), "pipeline": pipeline, "version": version})
-        if generation != FIRST:
-            tables.generation.create(connection)
-            connection.execute(insert(tables.generation).values(generation))
+        connection.execute(insert(tables.about), {"id": _token(), "pipeline": pipeline, "version": migrations.VERSION})
     elif owner != pipeline:
         raise SurecountError(
             f"the database holds the view of pipeline {owner!r}, not of {pipeline!r}",
             "set view.store to another one",
         )
     migrations.migrate(connection, tables, new_id=_token())
+    if generation != FIRST:
+        _note_generation(connection, tables, generation)
     return str(connection.scalar(select(tables.about.c.id)))
+
+
+def _note_generation(connection: Connection, tables: Tables, generation: Generation) -> None:
+    """Add the table of the generation if it is missing. The first generation has one only if it lacks records."""
+    claim = update(tables.about).where(tables.about.c.version < migrations.REBUILT_VERSION)
+    if connection.execute(claim.values(version=migrations.REBUILT_VERSION)).rowcount:  # a second view finds it done
+        tables.generation.create(connection)
+        connection.execute(insert(tables.generation).values(generation))
 
 
 def read_entries(connection: Connection, tables: Tables) -> dict[Shape, Entry]:

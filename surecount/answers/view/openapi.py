@@ -55,7 +55,7 @@ _AS_OF = {
         "incomplete_until": {
             **_TIME,
             "type": ["string", "null"],
-            "description": "Kafka had deleted outputs up to about then; see `incomplete_before` of an answer",
+            "description": "Kafka had deleted records up to about then; see `incomplete_before` of an answer",
         },
     },
 }
@@ -203,7 +203,7 @@ def _answer(aggregate: Aggregate, *, single: bool = False) -> dict[str, Any]:
     zone = {**_TEXT, "description": "the zone of the question, unless it is UTC; times in answers are always in UTC"}
     parts["incomplete_before"] = {
         **_TIME,
-        "description": "Kafka had deleted outputs of earlier windows of the question",
+        "description": "Kafka had deleted records of earlier windows of the question",
     }
     if not single:
         parts["period"] = _PERIOD

@@ -64,7 +64,7 @@ class AsOf:
     - ``positions``: the next offset of each partition, such as ``{"shop.results-0": 7}``.
     - ``missing``: number of offsets that the database does not have, and will not get.
     - ``version``: changes with the content.
-    - ``incomplete_until``: Kafka had deleted outputs of windows up to about this time before the view could read them.
+    - ``incomplete_until``: Kafka had deleted records of windows up to about this time before they were read.
       Or it had deleted their raw records before a rebuild.
     - ``generation``: the one that the database has.
     """
@@ -111,9 +111,8 @@ class Answer:
     @property
     def notes(self) -> list[str]:
         """Why rows or their measures are null or not exact."""
-        deleted = "outputs before the view read them"
-        if self.as_of.generation > 1:
-            deleted = f"raw records before the rebuild, or {deleted}"
+        begin = "the rebuild" if self.as_of.generation > 1 else "the first run"
+        deleted = f"raw records before {begin}, or outputs before the view read them"
         lacking = (
             f"windows that start before {self.incomplete_before} may be incomplete, or have void events: Kafka had "
             f"deleted {deleted}. `surecount query --period` has those of closed periods"

@@ -4,18 +4,15 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Sequence
-from contextlib import closing
 from dataclasses import dataclass, field
 
 from surecount.engine.fields import reasons
-from surecount.engine.fields.times import to_rfc3339
 from surecount.feed.rejects.open_items import OpenItems, Selection
-from surecount.feed.rejects.reading import committed_ranges, no_progress
-from surecount.history.deletions.outputs import deleted_from
+from surecount.feed.rejects.reading import no_progress
 from surecount.history.journal.entries import Span
 from surecount.history.journal.log import Journal
-from surecount.history.log import KafkaLog, OnProgress
-from surecount.history.versions import NO_PAST, History
+from surecount.history.log import OnProgress
+from surecount.history.versions import History
 from surecount.model.config import Pipeline
 from surecount.model.spec import Aggregate
 
@@ -91,19 +88,3 @@ def outstanding(
                     found.note(window)
     found.dismissed = [dismissed[number] for number in sorted(dismissed)]
     return found
-
-
-def lost_rejects(pipeline: Pipeline, journal: Journal, history: History, begin: int) -> str | None:
-    """Say if Kafka may have deleted rejects of events from ``begin`` on that were too old."""
-    if not pipeline.deduplicates:
-        return None
-    with closing(KafkaLog(pipeline.kafka)) as log:
-        deleted = deleted_from(pipeline, log, committed_ranges(pipeline), journal, history)
-    versions = history.get(pipeline.reading_job.short_name, NO_PAST).versions
-    sources = [pipeline.source, *(one.pipeline.source for one in versions)]
-    if deleted.until <= begin + min(source.remember or source.horizon for source in sources):
-        return None
-    until = to_rfc3339(deleted.until // 1000 * 1000)
-    return (
-        f"Kafka has deleted the rejects until about {until}: some may have been events of the period that were too old"
-    )

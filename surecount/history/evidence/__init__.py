@@ -1,4 +1,4 @@
-"""What "proven" means: a period is proven if there is evidence for five things (docs/guides/periods.md).
+"""What "proven" means: a period is proven if there is evidence for six things (docs/guides/periods.md).
 
 Each has one home here, and every command asks it there. Where evidence is missing, the answer is a :mod:`.doubts`.
 
@@ -7,6 +7,9 @@ Each has one home here, and every command asks it there. Where evidence is missi
 - :mod:`.once`: no event is in two bills, and a void event is in none.
 - :mod:`.exact`: no row is an estimate.
 - :mod:`.continuous`: what billing was told stays true.
+- :mod:`.whole`: no reject of the period is open.
+
+:mod:`.closing` asks all six for a period, and returns the :mod:`.verdict` that its statement stores.
 
 The audit asks these modules, too. So they take plain values from the audit and the view, and import neither.
 """

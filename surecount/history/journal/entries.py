@@ -21,7 +21,7 @@ _EVIDENCE_VERSION = 3
 """The version of an entry with any of ``_EVIDENCE_MEMBERS``. It leaves out those that are empty."""
 _EVIDENCE_MEMBERS = ("code", "rules", "ids_config", "ends_ids_of", "kept", "shortfalls")
 _VERDICT_VERSION = 4
-"""The version of an entry that is about rejects."""
+"""The version of an entry that is about rejects, and of a closed period with a ``verdict``."""
 _DIGEST_BITS = 256
 OF_BYTES = "b:"
 """Begins the digest of a fingerprint, unless 0.4.0 has written it. An entry with such a digest has version 3."""
@@ -212,6 +212,7 @@ class Close(_Entry):
     - ``aggregates``: the key, measures and windows of those that are frozen, by name.
     - ``accepted``: the codes of refusals that were overridden.
     - ``rules``: by aggregate, the digests of the parts of its rules.
+    - ``verdict``: its six parts, each with evidence or doubts. Releases up to 0.5.0 have stored none.
     """
 
     kind: Literal["close"] = "close"
@@ -228,6 +229,7 @@ class Close(_Entry):
     aggregates: dict[str, Any] = field(default_factory=dict)
     accepted: tuple[str, ...] = ()
     rules: dict[str, dict[str, str]] = field(default_factory=dict, repr=False)
+    verdict: dict[str, Any] = field(default_factory=dict, repr=False)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -351,15 +353,15 @@ def encode(entry: Entry) -> bytes:
 def _format_of(entry: Entry) -> tuple[int, set[str]]:
     """The lowest version that can hold an entry, and the members that this version lacks."""
     empty = {name for name in _EVIDENCE_MEMBERS if not getattr(entry, name, None)}
-    if isinstance(entry, OfRejects):
+    if isinstance(entry, OfRejects) or (isinstance(entry, Close) and entry.verdict):
         return _VERDICT_VERSION, empty
     has_new_digests = isinstance(entry, Void) and any(one.digest.startswith(OF_BYTES) for one in entry.fingerprints)
     if len(empty) < len(_EVIDENCE_MEMBERS) or has_new_digests:
-        return _EVIDENCE_VERSION, empty
+        return _EVIDENCE_VERSION, {"verdict", *empty}
     has_sections = isinstance(entry, Close) and "sections" in entry.parts
     if entry.generation > 1 or has_sections or (isinstance(entry, Void) and entry.fingerprints):
-        return _GENERATIONS_VERSION, empty
-    return VERSION, {"generation", "fingerprints", *empty}
+        return _GENERATIONS_VERSION, {"verdict", *empty}
+    return VERSION, {"generation", "fingerprints", "verdict", *empty}
 
 
 def decode(value: bytes, what: str) -> Entry:

@@ -26,7 +26,7 @@ from surecount.history.journal.topics import ensure
 from surecount.model.config import Pipeline
 
 HEADER = "surecount.entries"
-_KEY, _LOST_KEY = b"receipt", b"lost"
+_KEY, _LOST_KEY, _START_KEY = b"receipt", b"lost", b"start"
 _TIMEOUT_S = 30
 
 
@@ -51,9 +51,27 @@ def write(pipeline: Pipeline, entries: int) -> None:
 
 def note_loss(pipeline: Pipeline, note: bytes) -> None:
     """Write a note. Raises SurecountError."""
+    _note(pipeline, _LOST_KEY, note)
+
+
+def note_start(pipeline: Pipeline, note: bytes) -> None:
+    """Write the note of the first run. Raises SurecountError."""
+    _note(pipeline, _START_KEY, note)
+
+
+def noted_start(pipeline: Pipeline) -> bytes | None:
+    """The note of the first run, which comes before all else in the topic. Raises SurecountError."""
+    low, end = _bounds(pipeline)
+    for message in _messages(pipeline, low, min(end, low + 1)):
+        if message.key() == _START_KEY:
+            return message.value()
+    return None
+
+
+def _note(pipeline: Pipeline, key: bytes, note: bytes) -> None:
     ensure(pipeline, [pipeline.journal_topics.periods])
     known = remembered(pipeline)
-    _produce(pipeline, _LOST_KEY, note, known.entries if known else 0)
+    _produce(pipeline, key, note, known.entries if known else 0)
 
 
 def noted_losses(pipeline: Pipeline) -> list[bytes]:

@@ -50,6 +50,10 @@ class Period:
             span.aggregate == own.aggregate and span.begin < own.end and own.begin < span.end for own in self.spans
         )
 
+    def clipped(self, span: Span) -> Span:
+        """Those of these windows that start in its time."""
+        return span._replace(begin=max(span.begin, self.begin), end=min(span.end, self.end))
+
 
 def shown(ms: int, zone: str) -> str:
     """Write a time as the clock of a zone shows it."""

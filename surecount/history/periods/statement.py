@@ -29,7 +29,6 @@ from surecount.history.periods.rows import (
     Totals,
     dumps,
     fitted,
-    has_float_sum,
     loads,
     ms_of,
     order_of,
@@ -39,8 +38,8 @@ from surecount.history.periods.sections import Index
 from surecount.history.periods.shapes import aggregate_of, has_key_of
 from surecount.model.spec import FOREVER, NEVER, Aggregate
 
-VERSION = 3
-"""2 adds the remainders of float sums, and 3 the numbers of copies. A statement has the least version that it needs."""
+VERSION = 4
+"""2 adds the remainders of float sums, 3 the numbers of copies, and 4 the verdict."""
 _KIND = "surecount statement"
 _ROWS_AT_ONCE = 256
 
@@ -51,7 +50,7 @@ def described(close: Close) -> dict[str, Any]:
         "name": close.name, "from": to_rfc3339(close.begin), "to": to_rfc3339(close.end), "zone": close.zone,
         "closed_at": to_rfc3339(close.at), "closed_by": close.by, "entry": close.id, "source": close.source,
         "positions": close.positions, "aggregates": close.aggregates, "totals": close.totals, "audit": close.audit,
-        "accepted": [*close.accepted],
+        "accepted": [*close.accepted], **({"verdict": close.verdict} if close.verdict else {}),
     }  # fmt: skip
 
 
@@ -97,7 +96,7 @@ class Draft:
     @contextmanager
     def text(self, pipeline: str, close: Close) -> Iterator[tuple[IO[bytes], str]]:
         """The statement as a temporary file, and its digest."""
-        head = dumps({"kind": _KIND, "version": self._version(close), "pipeline": pipeline, **described(close)}) + b"\n"
+        head = dumps({"kind": _KIND, "version": VERSION, "pipeline": pipeline, **described(close)}) + b"\n"
         digest = sha256(head)
         self.index = Index(len(head), self._bytes)
         with tempfile.TemporaryFile() as file:
@@ -116,11 +115,6 @@ class Draft:
             for lines in self._file.windows(aggregate, NEVER, FOREVER):
                 while some := [*islice(lines, _ROWS_AT_ONCE)]:
                     yield order_of(loads(some[0])), b"".join(some)
-
-    def _version(self, close: Close) -> int:
-        if "copies" in close.audit:
-            return VERSION
-        return 2 if any(has_float_sum(totals.aggregate) for totals in self.totals.values()) else 1
 
     def _counted(self, rows: Iterable[Row | PlainBlock]) -> Iterator[Block]:
         for row in rows:

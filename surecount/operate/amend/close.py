@@ -12,6 +12,7 @@ from typing import Any
 from surecount._util import clock
 from surecount._util.wording import agreeing, plural
 from surecount.answers.view.contents import read_contents
+from surecount.answers.view.memory import memories_of
 from surecount.audit.books.copy_books import CopyQuestion
 from surecount.audit.books.report import Report
 from surecount.audit.follow.proven import ALIVE_MS, Proven, check, digests_of, is_followed
@@ -22,13 +23,27 @@ from surecount.audit.tasks.work import Runner
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.kafka.reader import DeletedError
 from surecount.errors import SurecountError
-from surecount.feed.rejects.of_period import Outstanding, outstanding
 from surecount.history.cuts.aligned_cut import take_cut
 from surecount.history.cuts.checkpointed_output import CheckpointedOutput
 from surecount.history.cuts.closed_until import is_about_to_show
 from surecount.history.cuts.stopped import backlogs, stopped_jobs
 from surecount.history.deletions.outputs import deleted_outputs
+from surecount.history.evidence.closing import (
+    CODES,
+    AuditFacts,
+    PeriodFacts,
+    doubts_before_audit,
+    neighbours_of,
+    verdict_of,
+)
+from surecount.history.evidence.cures import recount_fix
 from surecount.history.evidence.doubts import Doubt, check_accepted
+from surecount.history.evidence.input import of_period
+from surecount.history.evidence.input.of_period import PeriodInput
+from surecount.history.evidence.input.witnesses import Witnesses
+from surecount.history.evidence.period_rules import PeriodRules
+from surecount.history.evidence.proven import doubts_of
+from surecount.history.evidence.verdict import NO_LEDGER, Verdict
 from surecount.history.generations import own_folder
 from surecount.history.journal import receipts
 from surecount.history.journal.entries import Close, Cut
@@ -44,11 +59,9 @@ from surecount.history.scope import Scope
 from surecount.history.versions import NO_PAST, History
 from surecount.model.config import Pipeline
 from surecount.model.config.generations import REBUILD
-from surecount.operate.amend import close_doubts, close_input, close_verdict, recount_plan
-from surecount.operate.amend.close_doubts import CODES, MIXED_RULES, OTHER_WINDOWS, PARTIAL
-from surecount.operate.amend.close_input import PeriodInput
-from surecount.operate.amend.close_rules import PeriodRules
-from surecount.operate.amend.close_verdict import Candidate, Followed
+from surecount.operate.amend import close_candidate, close_findings, recount_plan
+from surecount.operate.amend.close_candidate import Candidate, Followed
+from surecount.operate.amend.close_rejects import period_rejects
 from surecount.operate.amend.period_outputs import read_rows
 from surecount.operate.amend.period_rows import FromView, from_view
 from surecount.operate.amend.recount_range import kept_from
@@ -70,22 +83,10 @@ class Closed:
 
     @property
     def warnings(self) -> list[str]:
-        """What is no reason to refuse the period, but is likely a mistake, or can be put right."""
-        entry, warnings = self.entry, []
-        if not any(totals["rows"] for totals in entry.totals.values()):
-            warnings.append(f"period {entry.name} has no rows: check its bounds, and the pipeline's topics and filters")
-        unproven = entry.audit.get("unproven", ())
-        close_again = f"close these times {'again under another name' if entry.digest else 'then'}"
-        if close_verdict.NO_LEDGER in unproven:
-            warnings.append(
-                "no run ledger was read; if the job has one, try this first: name its cluster with --flink, and "
-                f"{close_again}"
-            )
-        if unproven:
-            warnings.append(
-                f"period {entry.name} is not proven; if Kafka has all its raw records, {REBUILD}, and {close_again}"
-            )
-        return warnings
+        """What is no reason to refuse the period, but is likely a mistake."""
+        if any(totals["rows"] for totals in self.entry.totals.values()):
+            return []
+        return [f"period {self.entry.name} has no rows: check its bounds, and the pipeline's topics and filters"]
 
     def to_dict(self) -> dict[str, Any]:
         """The JSON object of ``surecount close --json``."""
@@ -130,34 +131,68 @@ class Closer:
 
     def _attempt(self, period: Period, *, are_chosen: bool) -> Closed:
         journal = read_journal(self.pipeline)
+        silent_stores: list[str] = []
         if period.name not in journal.periods:
-            of_input = close_input.ask(self.pipeline, self.flink, self.history, journal, period)
+            self._check_cluster()
+            views = memories_of(self.pipeline, silent_stores.append)
+            of_input = of_period.ask(Witnesses(self.pipeline, self.history, journal, views), self.flink, period)
             journal = self._prepare(period, journal, of_input)
         if (known := journal.periods.get(period.name)) is not None:
             check_same(period, known, are_chosen=are_chosen)
             if not self.dry_run:
                 receipts.complete(self.pipeline, journal)
+            self._check_closed_already(known)
             return Closed(known, False)
         # 1. Take the cut, and read the period up to it.
         cut = self._take_cut(period)
         with self._rows(period, cut, journal) as (draft, view):
-            obstacle = partial(recount_plan.obstacle, self.pipeline, cut, self.flink, journal, self.history)
-            rejects = self._rejects(period, journal)
-            rules = PeriodRules(self.pipeline, self.history, journal, period, rejects.reasons, obstacle)
-            candidate = Candidate(period, cut, journal, draft, view, rejects, obstacle, rules, of_input)
-            # 2. Ask for the evidence.
-            accepted = self._accepted(self._doubts(candidate))
+            candidate = Candidate(self._facts(period, cut, journal, of_input, draft, view), cut, draft, view)
+            # 2. Refuse what no audit can clear.
+            self._check_accepted(doubts_before_audit(candidate.facts))
             # 3. Audit. Its cut is later than the positions of the rows, so its verdict covers them.
-            entry = self._audited(_entry_of(candidate, accepted), candidate)
-            # 4. Write.
-            entry = replace(entry, at=clock.now_ms())
+            entry = _entry_of(candidate)
+            report = self._audit(period, view)
+            _check_no_difference(report, candidate, self.pipeline)
+            followed = self._followed(entry, candidate, report)
+            # 4. Reach the verdict.
+            verdict = verdict_of(candidate.facts, self._audit_facts(candidate, report, followed))
+            self._check_accepted(verdict.doubts)
+            self._tell(verdict, candidate.facts)
+            # 5. Write.
+            entry = replace(
+                entry,
+                at=clock.now_ms(),
+                audit=close_candidate.audit_member(candidate, report, followed, verdict, silent_stores),
+                accepted=tuple(dict.fromkeys(doubt.code for doubt in verdict.doubts)),
+                verdict=verdict.to_dict(),
+            )
             return Closed(entry if self.dry_run else self._write(journal, entry, draft), True)
+
+    def _check_cluster(self) -> None:
+        """Without the run ledger the period would stay unproven forever, though the cluster may only be down."""
+        if self.flink is None and NO_LEDGER not in self.accept:
+            raise SurecountError(
+                "the run ledger cannot be reached, so nothing was closed",
+                "name its cluster with --flink or --dir, or run `surecount up`; if the job keeps no ledger, close it "
+                f"as it is with --accept {NO_LEDGER}",
+            )
+
+    def _check_closed_already(self, known: Close) -> None:
+        """A repeated close succeeds only if the first one would have, with these options."""
+        refused = [doubt for doubt in doubts_of(known) if doubt.code not in self.accept]
+        if refused:
+            problems = "; ".join(dict.fromkeys(doubt.problem for doubt in refused))
+            options = " ".join(dict.fromkeys(f"--accept {doubt.code}" for doubt in refused))
+            raise RefusedError(
+                f"period {known.name} is closed already, but is not proven: {problems}",
+                f"close these times under another name, which names the cures; or take it as it is with {options}",
+            )
 
     def _prepare(self, period: Period, journal: Journal, of_input: PeriodInput) -> Journal:
         """Refuse what needs no cut, and settle voids. Returns the journal after that."""
         check_fits(period)
         if of_input.is_stuck:
-            check_accepted(of_input.doubts, self.accept, anyway="close it as it is", error=RefusedError)
+            self._check_accepted(of_input.doubts)
         if self.dry_run or not journal.voids:
             return journal
         self.on_step("settling voids")
@@ -182,50 +217,24 @@ class Closer:
         check_closed(self.pipeline, period, cut.closed_until)
         return cut
 
-    def _rejects(self, period: Period, journal: Journal) -> Outstanding:
+    def _facts(
+        self, period: Period, cut: Cut, journal: Journal, of_input: PeriodInput, draft: Draft, view: FromView | None
+    ) -> PeriodFacts:
+        obstacle = partial(recount_plan.obstacle, self.pipeline, cut, self.flink, journal, self.history)
         self.on_step("reading rejects")
-        return outstanding(
-            self.pipeline,
-            journal,
-            period.aggregates,
-            period.begin,
-            period.end,
-            on_progress=self.on_progress,
-            history=self.history,
+        rejects = period_rejects(self.pipeline, journal, self.history, period, self.on_progress)
+        reasons = rejects.open + rejects.dismissed_reasons
+        return PeriodFacts(
+            period=period,
+            journal=journal,
+            aggregates=self.pipeline.spec().by_name,
+            of_input=of_input,
+            view_gap=close_candidate.view_gap(view),
+            rules=PeriodRules(self.pipeline, self.history, journal, period, reasons, obstacle),
+            marked={name: totals.marked for name, totals in draft.totals.items()},
+            rejects=rejects,
+            obstacle=obstacle,
         )
-
-    def _doubts(self, candidate: Candidate) -> list[Doubt]:
-        """The evidence that is missing, as far as that needs no audit."""
-        of_rules = [*self._rules(candidate)]
-        of_marks = [*self._exact(candidate)]
-        if any(doubt.code in (PARTIAL, MIXED_RULES) for doubt in of_rules):
-            # Other rules are the cause of that mark, so their code accepts it, too.
-            of_marks = [doubt for doubt in of_marks if doubt.code != PARTIAL]
-        return [*self._input(candidate), *of_rules, *self._once(candidate), *of_marks]
-
-    def _input(self, candidate: Candidate) -> Iterator[Doubt]:
-        """Whether the records that were counted are all that Kafka ever had for the period."""
-        yield from close_doubts.of_view(candidate.view)
-        yield from close_doubts.of_rejects(candidate.period, candidate.rejects, candidate.obstacle)
-        yield from candidate.of_input.doubts
-
-    def _rules(self, candidate: Candidate) -> Iterator[Doubt]:
-        """Whether one set of rules has counted the period."""
-        period, journal = candidate.period, candidate.journal
-        yield from close_doubts.of_recounts(period, journal, candidate.obstacle)
-        yield from candidate.rules.before_audit()
-
-    def _once(self, candidate: Candidate) -> Iterator[Doubt]:
-        """Whether no time is in two bills, or between two. Only the audit can tell that of ids."""
-        neighbours = close_doubts.neighbours_of(candidate.period, candidate.journal, self.pipeline.spec().by_name)
-        doubts = [*neighbours.doubts()]
-        if not doubts and (names := neighbours.nested()):
-            self.on_note(f"the period shares events with {', '.join(names)}: bill them only once")
-        yield from doubts
-
-    def _exact(self, candidate: Candidate) -> Iterator[Doubt]:
-        """Whether no row is an estimate."""
-        yield from close_doubts.of_marks(candidate.period, candidate.journal, candidate.draft, candidate.obstacle)
 
     @contextmanager
     def _rows(self, period: Period, cut: Cut, journal: Journal) -> Iterator[tuple[Draft, FromView | None]]:
@@ -252,22 +261,15 @@ class Closer:
         windows = zip(period.spans, period.aggregates, strict=True)
         return [one.name for span, one in windows if kept_from(deleted, span, one.window) > span.begin]
 
-    def _accepted(self, doubts: Sequence[Doubt]) -> tuple[str, ...]:
-        """Refuse unless all doubts are accepted. Returns their codes."""
+    def _check_accepted(self, doubts: Sequence[Doubt]) -> None:
         check_accepted(doubts, self.accept, anyway="close it as it is", error=RefusedError)
-        for doubt in doubts:
-            self.on_note(f"accepted: {doubt.problem}")
-        return tuple(dict.fromkeys(doubt.code for doubt in doubts))
 
-    def _audited(self, entry: Close, candidate: Candidate) -> Close:
-        """Add the verdict, and the codes of the audit's doubts if there are any."""
-        report = self._audit(candidate.period, candidate.view)
-        accepted = self._accepted([*_of_audit(report, candidate, self.pipeline)])
-        # These come last, since the second may cost another audit.
-        lacking = [] if candidate.view else [*close_doubts.of_outputs(candidate.period, report)]
-        accepted += self._accepted([*lacking, *candidate.rules.of_moved_events(self._audit_of)])
-        verdict = self._verdict(entry, candidate, report)
-        return replace(entry, audit=verdict, accepted=tuple(dict.fromkeys([*entry.accepted, *accepted])))
+    def _tell(self, verdict: Verdict, facts: PeriodFacts) -> None:
+        neighbours = neighbours_of(facts)
+        if not any(neighbours.doubts()) and (names := neighbours.nested()):
+            self.on_note(f"the period shares events with {', '.join(names)}: bill them only once")
+        for doubt in verdict.doubts:
+            self.on_note(f"accepted: {doubt.problem}")
 
     def _audit(self, period: Period, view: FromView | None) -> Report:
         self.on_step("auditing")
@@ -284,20 +286,29 @@ class Closer:
             runner=self.runner, ask_flink=CheckpointedOutput(pipeline, flink),
         )  # fmt: skip
 
-    def _verdict(self, entry: Close, candidate: Candidate, report: Report) -> dict[str, Any]:
-        """The member ``audit`` of the statement. Raises RefusedError if a continuous audit finds a difference."""
-        pipeline, period, view = self.pipeline, candidate.period, candidate.view
-        proven = Proven()
-        if view or report.unproven_in(period.begin, period.end):
-            proven = self._followed(entry, candidate.draft)
+    def _audit_facts(self, candidate: Candidate, report: Report, followed: Followed) -> AuditFacts:
+        period, journal, view = candidate.facts.period, candidate.facts.journal, candidate.view
+        lacking = self._lacking(period, candidate.cut, journal) if view else []
+        return AuditFacts(
+            elsewhere=None if report.balanced else close_findings.summary_of(report, self.pipeline),
+            has_all_records=_has_all_records(candidate, report),
+            unchecked=close_candidate.unchecked(candidate, report, followed, lacking),
+            lacking=[] if view else close_findings.lacking_aggregates(period, report),
+            misses_rejects=close_findings.misses_rejects(report),
+            copies=report.copies and close_findings.described_copies(report.copies),
+            moved=lambda name: close_findings.with_other_counts(self._audit_of(journal.periods[name])),
+        )
+
+    def _followed(self, entry: Close, candidate: Candidate, report: Report) -> Followed:
+        """What a continuous audit has proven of deleted records. Raises RefusedError if it finds a difference."""
+        proven = Proven() if _has_all_records(candidate, report) else self._ask_follower(entry, candidate.draft)
         if proven.differences:
             differences = "; ".join(map(str, proven.differences[:3]))
-            raise RefusedError(f"the continuous audit finds a difference: {differences}", _VIEW_FIX if view else "")
-        lacking = self._lacking(period, entry.cut, candidate.journal) if view else []
-        followed = Followed(frozenset(proven.judged), frozenset(proven.rows), frozenset(proven.entries))
-        return close_verdict.verdict(pipeline, self.history, candidate, report, followed, lacking)
+            fix = _VIEW_FIX if candidate.view else ""
+            raise RefusedError(f"the continuous audit finds a difference: {differences}", fix)
+        return Followed(frozenset(proven.judged), frozenset(proven.rows), frozenset(proven.entries))
 
-    def _followed(self, entry: Close, draft: Draft) -> Proven:
+    def _ask_follower(self, entry: Close, draft: Draft) -> Proven:
         """Ask the files of a continuous audit."""
         folder = self.audit_folder and own_folder(self.audit_folder, self.pipeline)
         if folder is None or not is_followed(folder, self.pipeline.name):
@@ -341,11 +352,11 @@ class Closer:
         return entry
 
 
-def _entry_of(candidate: Candidate, accepted: tuple[str, ...]) -> Close:
+def _entry_of(candidate: Candidate) -> Close:
     """The period's entry, still without the audit's verdict and the statement."""
-    period, cut, view = candidate.period, candidate.cut, candidate.view
+    period, cut, view = candidate.facts.period, candidate.cut, candidate.view
     return Close(
-        **candidate.journal.next_head(),
+        **candidate.facts.journal.next_head(),
         cut=cut,
         name=period.name,
         begin=period.begin,
@@ -358,29 +369,30 @@ def _entry_of(candidate: Candidate, accepted: tuple[str, ...]) -> Close:
         positions=view.positions if view else cut.outputs,
         source="view" if view else "kafka",
         aggregates={aggregate.name: shape_of(aggregate) for aggregate in period.aggregates},
-        accepted=accepted,
-        rules=candidate.rules.parts,
+        rules=candidate.facts.rules.parts,
     )
 
 
-def _of_audit(report: Report, candidate: Candidate, pipeline: Pipeline) -> Iterator[Doubt]:
-    """The audit's doubts. Raises RefusedError for a difference in the period, which no code overrides."""
-    period, obstacle = candidate.period, candidate.obstacle
-    summary = close_doubts.summary_of(report, pipeline)
-    if not report.balanced and report.differences_in(period.begin, period.end):
-        is_of_view = any(books.differences for books in report.views)
-        fix = _VIEW_FIX if is_of_view else close_doubts.recount_fix(period.spans, obstacle, period.zone)
-        cause, fix = ("", fix) if is_of_view else candidate.rules.explain(report.differences, fix)
-        problems = filter(None, [f"the audit finds a difference: {summary}", cause])
-        if not is_of_view and REBUILD not in fix:
-            fix += f"; if a difference stays, outputs are lost: {REBUILD}"
-        raise RefusedError("; ".join(problems), f"see `surecount audit`; {fix}")
-    if not report.balanced:
-        problem = f"the audit finds a difference outside the period: {summary}"
-        yield Doubt(OTHER_WINDOWS, problem, "see `surecount audit`")
-    is_unproven = candidate.view is not None or bool(report.unproven_in(period.begin, period.end))
-    yield from candidate.rules.after_audit(has_all_records=not is_unproven)
-    yield from close_doubts.of_copies(period, report.copies, obstacle)
+def _has_all_records(candidate: Candidate, report: Report) -> bool:
+    """Whether Kafka still has the input and the outputs of the period."""
+    period = candidate.facts.period
+    return candidate.view is None and not report.unproven_in(period.begin, period.end)
+
+
+def _check_no_difference(report: Report, candidate: Candidate, pipeline: Pipeline) -> None:
+    """Raise RefusedError for a difference in the period, which no code overrides."""
+    facts, period = candidate.facts, candidate.facts.period
+    if report.balanced or not report.differences_in(period.begin, period.end):
+        return
+    problem = f"the audit finds a difference: {close_findings.summary_of(report, pipeline)}"
+    if any(books.differences for books in report.views):
+        raise RefusedError(problem, f"see `surecount audit`; {_VIEW_FIX}")
+    is_of_records = any(not difference.start for difference in report.differences)
+    recount = recount_fix(period.spans, facts.obstacle, period.zone)
+    cause, fix = facts.rules.explain(recount, is_of_records=is_of_records)
+    if REBUILD not in fix:
+        fix += f"; if a difference stays, outputs are lost: {REBUILD}"
+    raise RefusedError("; ".join(filter(None, [problem, cause])), f"see `surecount audit`; {fix}")
 
 
 def _without_gaps(pipeline: Pipeline, view: FromView, scope: Scope) -> Open:

@@ -42,6 +42,7 @@ from surecount.cluster.local.job_settings import RESTART
 from surecount.cluster.local.own_client import environment_for
 from surecount.errors import DeniedError, SurecountError
 from surecount.history.defaults import continuing, note_of_defaults
+from surecount.history.evidence.input import cut_start
 from surecount.model import config
 from surecount.model.config import Pipeline
 from surecount.model.spec import EVEN, HASHED
@@ -304,6 +305,7 @@ class _Admission:
                 run = runs[-1]
             else:
                 for new in (*known[len(runs) :], run):
+                    cut_start.note(start.pipeline, new)
                     submit.record(new, ledger, known, code, jars)
             users_code = self._users_code(code)
         if note := note_of_defaults(pipeline, job.name, earlier):

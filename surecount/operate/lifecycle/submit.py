@@ -28,6 +28,7 @@ from surecount.cluster.kafka.record_limits import limits_of
 from surecount.cluster.local import job_settings
 from surecount.errors import SurecountError
 from surecount.history.defaults import continuing
+from surecount.history.evidence.input import cut_start
 from surecount.model import misfits
 from surecount.model.config import Job, Pipeline
 from surecount.model.config.generations import REBUILD
@@ -112,6 +113,7 @@ def submit(
         run = unsubmitted or next_run(start, origin, folders, ledger, runs, shipped, jars)
         if unsubmitted is None:
             run = replace(run, versions=run.versions | {CLUSTER: flink.url})
+            cut_start.note(start.pipeline, run)
             record(run, ledger, runs, shipped, jars, lambda: on_step(Step.RECORDING.of(job.name)))
         if run.recovery_number:
             commit_offsets(start.job, origin)

@@ -17,6 +17,7 @@ from surecount.cluster.kafka import topics
 from surecount.cluster.kafka.rights import raw_topics
 from surecount.engine.fields.times import to_rfc3339
 from surecount.errors import SurecountError
+from surecount.history.evidence.doubts import Doubt
 from surecount.history.evidence.input import rereading
 from surecount.history.evidence.input.gaps import Gap
 from surecount.history.evidence.input.lost_books import lost_journal, lost_statements
@@ -73,32 +74,32 @@ class Plan:
             moved[self.old.running_topic] = self.pipeline.running_topic
         return moved
 
-    def doubts(self, zone: str = "UTC") -> Iterator[tuple[str, str, str]]:
-        """The code, the problem and the fix of each refusal that can be overridden. Times are in ``zone``."""
+    def doubts(self, zone: str = "UTC") -> Iterator[Doubt]:
+        """The refusals that can be overridden. Times are in ``zone``."""
         if self.gaps and self.lacks_until is not None:
             problem = (
                 f"{first_few([gap.why for gap in self.gaps])}: the windows that start until "
                 f"{shown(self.lacks_until, zone)} cannot be rebuilt whole, and answers would mark them as incomplete"
             )
-            yield RECORDS_GONE, problem, "restore or list these records; `surecount recover` needs no history"
+            yield Doubt(RECORDS_GONE, problem, "restore or list these records; `surecount recover` needs no history")
         if self.lost_journal is not None:
             problem = (
                 f"{self.lost_journal}: closed periods and voids by origin would be lost, and no window until now "
                 "could be proven"
             )
-            yield RECORDS_GONE, problem, "run `surecount journal PIPELINE --restore BACKUP` first"
+            yield Doubt(RECORDS_GONE, problem, "run `surecount journal PIPELINE --restore BACKUP` first")
         if self.lost_statements:
             problem = (
                 f"{self.pipeline.journal_topics.periods} lacks what was billed for {first_few(self.lost_statements)}: "
                 "these periods would get no new adjustments"
             )
             fix = "correct topics.periods if it has changed, or run `surecount journal PIPELINE --restore BACKUP` first"
-            yield RECORDS_GONE, problem, fix
+            yield Doubt(RECORDS_GONE, problem, fix)
         yield from self.carried.doubts
 
     def check(self, accept: Collection[str]) -> None:
         """Raise SurecountError unless all doubts are accepted."""
-        if refused := [doubt for doubt in self.doubts(zone_of(self.pipeline)) if doubt[0] not in accept]:
+        if refused := [doubt for doubt in self.doubts(zone_of(self.pipeline)) if doubt.code not in accept]:
             codes, problems, fixes = zip(*refused, strict=True)
             options = " ".join(f"--accept {code}" for code in dict.fromkeys(codes))
             raise SurecountError("\n".join(problems), f"{'; '.join(fixes)}; or rebuild with {options}", exit_code=1)
@@ -118,7 +119,7 @@ class Plan:
             "void_origins": len(self.carried.origins),
             "not_found": [*self.carried.not_found],
             "incomplete_until": None if self.lacks_until is None else to_rfc3339(self.lacks_until),
-            "doubts": [{"code": code, "problem": problem, "fix": fix} for code, problem, fix in self.doubts()],
+            "doubts": [doubt._asdict() for doubt in self.doubts()],
         }
 
 

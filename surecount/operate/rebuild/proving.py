@@ -23,7 +23,7 @@ from surecount.history.journal.writing import OvertakenError
 from surecount.history.ledger import history
 from surecount.history.periods.bounds import zone_of
 from surecount.model.spec import MAX_EVENT_TIME_MS
-from surecount.operate.amend.close_doubts import summary_of
+from surecount.operate.amend.close_findings import summary_of
 from surecount.operate.rebuild import cuts
 from surecount.operate.rebuild.causes import MISSING, Circumstances
 from surecount.operate.rebuild.differences import Comparison, Difference

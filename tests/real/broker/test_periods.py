@@ -56,7 +56,7 @@ def test_killed_and_simultaneous_commands_leave_one_period(shop: Shop) -> None:
 def test_an_export_is_checked_against_its_digest(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(parts, "PART_BYTES", 100)
     shop.count_a_day()
-    closed = sc.Client(shop.file).close("day", since="2025-11-01", until="2025-11-02").entry
+    closed = sc.Client(shop.file).close("day", since="2025-11-01", until="2025-11-02", accept=["no_ledger"]).entry
     assert closed.parts["count"] > 10
     shop.run("periods export", "day", "--output", "day.jsonl")
     text = Path("day.jsonl").read_bytes()

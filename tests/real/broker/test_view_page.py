@@ -313,7 +313,7 @@ def test_a_closed_period_and_its_adjustments_are_served_and_shown(
     orders = [{"customer": "ada", "amount": 10, "ts": NINE_MS + minute * 60_000} for minute in (0, 1, 5)]
     pipeline = counted(broker, tmp_path, "billed", orders, zeros=["ads"])
     Client(tmp_path / "shop.toml", directory=tmp_path).close(
-        "first", since="2026-01-31T09:00", until="2026-01-31T09:02"
+        "first", since="2026-01-31T09:00", until="2026-01-31T09:02", accept=["no_ledger"]
     )
     late = json.loads(record("ada", 1, 1, 5, late_ms=5)) | {"sum": {"ads": 0, "amount": 5}}
     late |= {part: late[part].replace("+00:00", "Z") for part in ("start", "end")}
@@ -349,7 +349,7 @@ def test_a_closed_period_and_its_adjustments_are_served_and_shown(
         expect(section(page, "Closed periods")).to_contain_text("+5 amount")
         [statement] = cells(page, "Closed periods")
         assert statement == [
-            *("first", "2026-01-31 09:00 to 2026-01-31 09:02", "not proven"),  # it has no run ledger
+            *("first", "2026-01-31 09:00 to 2026-01-31 09:02", "not proven, accepted no_ledger"),
             *("2", "0", "20", "+5 amount in 1 row", "statement · adjustments"),
         ]
         for size in (PHONE, SCREEN):

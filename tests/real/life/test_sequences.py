@@ -211,7 +211,7 @@ class Operator:
         name, first = f"p{len(self._statements)}", self._random.randrange(len(self._sender.old))
         blocks = self._sender.old[first:]
         between = ("--from", iso(blocks[0]), "--to", iso(blocks[-1] + BLOCK))
-        accepted = [f"--accept={code}" for code in ("unsettled", "left_open", "lower_bound")]
+        accepted = [f"--accept={code}" for code in ("unsettled", "left_open", "lower_bound", "unaudited")]
         self.troubled("close", *between, "--name", name, *accepted)
         for aggregate in self._model.aggregates:
             answer = self._statements[name, aggregate] = self._query(aggregate, "--period", name)

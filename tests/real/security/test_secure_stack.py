@@ -139,7 +139,7 @@ def test_the_rights_are_sufficient_to_answer_for_a_number(stack: Stack, folder: 
     times = ("--from", min(row["start"] for row in rows), "--to", max(row["end"] for row in rows))
     surecount("void", "shop.toml", "--id", "x0", "--reason", "a test", "--yes")
     surecount("recount", "shop.toml", *times, "--reason", "a test", "--yes")
-    surecount("close", "shop.toml", *times, "--name", "first")
+    surecount("close", "shop.toml", *times, "--name", "first", "--accept", "open_rejects")  # of `generate --bad`
     assert "closed first" in surecount("journal", "shop.toml")
     assert 'surecount_voided_records{pipeline="shop"} 1.0' in surecount("monitor", "shop.toml", "--once")
 

@@ -28,6 +28,8 @@ _OLD = 10 * DAY
 """Far beyond the horizon."""
 _RESTORING = ("kill", "pause", "rescale", "upgrade", "rebuild", "outage")
 _CURED_BY_RECOUNTS = ("beyond_horizon", "partial", "mixed_rules", "left_open", "lower_bound")
+_UNCURED = [f"--accept={code}" for code in ("open_rejects", "rejects_gone", "unaudited")]
+"""The owner bills despite junk and deletions. The statement has each such doubt, and the model needs a cause for it."""
 
 
 class Owner:
@@ -289,7 +291,7 @@ class Owner:
             event = self._random.choice(closed[-self._random.choice([1, 40]) :])
             begin, end = self._model.rules.window("monthly", event["ts"])
             follow = ["--audit", "follow"] * (self._stage.folder / "follow").exists()
-            arguments = ["--from", iso(begin), "--to", iso(end), *follow]
+            arguments = ["--from", iso(begin), "--to", iso(end), *follow, *_UNCURED]
             if needs_view := self._deletions.is_doubted(OUTPUTS, begin):
                 self._desk.fill_view()
             accepted = [f"--accept={code}" for code in self._advised(arguments, begin, end)]

@@ -68,7 +68,7 @@ FAULTS = {
     "replay_sends_recounted_events": Planted("surecount.feed.rejects.amended", "if journal.recounts:", "if False:"),
     "ingest_ignores_recounts": Planted("surecount.udfs.deduplicate", "self._log(bucket).admit(*counted,", "(*counted,"),
     "close_ignores_old_rejects": Planted(
-        "surecount.operate.amend.close_doubts", "if spans := [*rejects.too_old.values()]:", "if spans := []:"
+        "surecount.history.evidence.whole", "if spans := rejects.too_old:", "if spans := []:"
     ),
     "view_skips_a_record": Planted(
         "surecount.answers.view.fill",

@@ -87,9 +87,9 @@ class Questions:
     def note_period(self, name: str, begin: int, end: int) -> None:
         """A period has just been closed."""
         summary = self._desk.ask("periods show", name)
-        says_so = {*summary["accepted"]} - {"unsettled", "lower_bound"} or any(
-            "rejects" in line for line in summary["audit"]["unproven"]
-        )
+        says_so = {*summary["accepted"]} - {"unsettled", "lower_bound", "open_rejects", "unaudited"}
+        if summary["proven"] and summary["audit"]["rejects"]:
+            raise Fault("a bill with open rejects is proven", summary)
         for line in summary["audit"]["unproven"]:
             if not self._has_cause(line, begin, summary["accepted"]):
                 raise Fault("a bill is unproven without a cause", f"{line}: {summary}")

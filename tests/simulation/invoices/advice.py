@@ -18,6 +18,7 @@ _ASK_FIRST = ("rebuild", "recount", "upgrade", "void")
 _NEED = {"recount": "--from", "close": "--from", "journal": "--restore", "recover": BACKUP}
 """Without this word, a message only mentions the command."""
 _PART = re.compile(r"`surecount close PIPELINE --from (\S+) --to (\S+) --name NAME")
+_OF_JUNK = re.compile(r"`surecount rejects list .*? if they are not to be billed, run `surecount (?P<dismiss>[^`]+)`")
 _BRIDGE = re.compile(r'copy the .* without a zone and with window = "(.*?)" and anchor = "(.*?)"')
 _STEPS = re.compile(
     r"(?P<raises>raise `generation`)|`generation = (?P<number>\d+)`|`surecount (?P<command>[^`]+)`"
@@ -53,7 +54,16 @@ def part_in(message: str) -> Part | None:
 
 def cures_in(message: str) -> list[Cure]:
     """The cures that need no knowledge beyond the message, in its order. To ask for more advice comes last."""
+    message = _OF_JUNK.sub("", " ".join(message.split()))
     return sorted(_cures(message), key=lambda cure: any(word in _ADVISERS for word in cure.words[:1]))
+
+
+def dismissal_in(message: str) -> tuple[str, ...]:
+    """The command that writes off invalid records, if nothing else keeps a period from closing."""
+    advice = _OF_JUNK.search(message)
+    if advice is None or codes_in(message) != ["open_rejects"]:
+        return ()
+    return (*(_FILLED.get(word, word) for word in shlex.split(advice["dismiss"])), "--yes")
 
 
 def _cures(message: str) -> Iterator[Cure]:
@@ -83,6 +93,8 @@ def _command(text: str) -> tuple[str, ...]:
     name = words[0]
     has_blanks = any(re.fullmatch(r"[A-Z_:]+", word) for word in words)
     if name in _ONLY_LOOK or has_blanks or _NEED.get(name, name) not in words or "--dry-run" in words:
+        return ()
+    if "dismiss" in words:  # events that were too old are usage
         return ()
     if name == "void" and not {"--settle", "--id", "--origin"} & {*words}:
         return ()

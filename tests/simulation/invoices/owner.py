@@ -9,7 +9,7 @@ from tests.simulation.commands import Done
 from tests.simulation.flink import Cluster
 from tests.simulation.histories.faults import Fault
 from tests.simulation.histories.rules import DAY, HOUR, ms_of
-from tests.simulation.invoices.advice import FILE, Cure, Part, codes_in, cures_in, part_in
+from tests.simulation.invoices.advice import FILE, Cure, Part, codes_in, cures_in, dismissal_in, part_in
 from tests.simulation.invoices.billing import Billing, Period, name_of
 from tests.simulation.invoices.rules import Rules
 from tests.simulation.invoices.terminal import Terminal
@@ -70,6 +70,10 @@ class Owner(Terminal):
         self._under_way.append(goal.words[:1])
         while (done := self.run(*words)).code:
             message = _refusal(done)
+            if (dismissal := Cure(dismissal_in(message))).words and dismissal not in tried:
+                tried.add(dismissal)  # the producer sends some junk each month
+                if self._follow(dismissal, accepts=accepts).code == 0:
+                    continue
             if not self.may_be_refused:
                 raise Fault("refused without a cause", f"{words[0]}: {message}")
             if part_in(message):  # that is a matter of billing
@@ -164,20 +168,8 @@ class Owner(Terminal):
         if done.code and self.is_truth_whole:
             raise Fault("dead end", _refusal(done))
         if done.code == 0:
-            self._bill_statement(self._proven(name, closing, done), aggregate)
+            self._bill_statement(name, aggregate)
         return done.code == 0
-
-    def _proven(self, name: str, closing: tuple[str, ...], closed: Done) -> str:
-        """Do what the warning about an unproven period says. Returns the name of the period to bill."""
-        _, is_unproven, advice = " ".join(closed.err.split()).partition("is not proven; if Kafka has all its raw")
-        if not (is_unproven and self.is_truth_whole and "again under another name" in advice):
-            return name
-        cure, *_ = cures_in(advice)
-        self.achieve(*cure.words, raises_generation=cure.raises_generation)
-        self.wait_for_jobs()
-        other = f"{name}-proven"
-        done = self.achieve(*(other if word == name else word for word in closing))
-        return name if done.code else other
 
     def _add_bridge(self, part: Part) -> str:
         """The owner keeps the bridge, for the late events of its times."""

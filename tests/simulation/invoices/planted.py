@@ -12,6 +12,7 @@ FAULTS = {
     "once": Planted(f"{_EVIDENCE}.once", "if overlaps:", "if False:"),
     "exact": Planted(f"{_EVIDENCE}.exact", "if rows:", "if False:"),
     "continuous": Planted(f"{_EVIDENCE}.continuous", "switches.append(entry)", "pass"),
+    "whole": Planted(f"{_EVIDENCE}.whole", "if invalid := {", "if invalid := {} and {"),
 }
 FINDERS = {
     "input": "no_voids raw_end.cut state.deleted",
@@ -19,4 +20,5 @@ FINDERS = {
     "once": "inline none calendar.east.rebuilt",
     "exact": "inline none late.straggler",
     "continuous": "inline none rehearsal",
+    "whole": "team none none none types.quoted none none",
 }

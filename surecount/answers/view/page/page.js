@@ -96,7 +96,7 @@ function problemsOf(about) {
   return [
     outage ?? (isStale && "These numbers are not current."),
     asOf.missing && `The database lacks ${plural(asOf.missing, "record")}.`,
-    asOf.incomplete_until && `Windows until ${localTime(asOf.incomplete_until)} may be incomplete: Kafka had deleted outputs.`,
+    asOf.incomplete_until && `Windows until ${localTime(asOf.incomplete_until)} may be incomplete: Kafka had deleted records.`,
     about.health?.audit?.state === "fail" && "The audit has found differences.",
     ...(about.health?.jobs ?? []).filter((job) => job.state !== "RUNNING")
       .map((job) => `The job ${job.name} is ${job.state}: newer input is not counted.`),

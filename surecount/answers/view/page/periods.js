@@ -61,9 +61,17 @@ function laterCell(name, period, sums) {
   return { node: element("span", { className: text === "none" ? "" : "warn", title: visible(answer.error ?? ""), textContent: text }), text };
 }
 
-function auditCell({ proven, audit, accepted }) {
+// Statements of earlier releases have no parts.
+function partLines({ audit, verdict }) {
+  if (!verdict) return audit?.unproven ?? [];
+  return Object.entries(verdict).map(([name, { evidence, doubts }]) => `${name}: ${evidence || doubts.map(({ problem }) => problem).join("; ")}`);
+}
+
+function auditCell(period) {
+  const { proven, audit, accepted } = period;
   const text = visible([proven ? "proven" : "not proven", ...accepted.map((code) => `accepted ${code}`)].join(", "));
-  return { node: element("span", { className: proven ? "ok" : "warn", title: visible([audit?.verdict, ...(audit?.unproven ?? [])].join("; ")), textContent: text }), text };
+  const title = [audit?.verdict ?? "", ...partLines(period)].map(visible).join("\n");
+  return { node: element("span", { className: proven ? "ok" : "warn", title, textContent: text }), text };
 }
 
 function downloadCell(name, period) {

@@ -15,7 +15,7 @@ from surecount.cluster.kafka.partition import TopicPartition
 from surecount.cluster.kafka.rights import raw_topics
 from surecount.history.deletions.event_time_limits import max_ahead_of_append_ms, timestamps_ahead_ms
 from surecount.history.deletions.retention import first_timestamps
-from surecount.history.evidence.input import compaction, remembered, trimmed
+from surecount.history.evidence.input import compaction, cut_start, remembered, trimmed
 from surecount.history.evidence.input.gaps import Gap
 from surecount.history.evidence.input.memories import Memory, in_order, latest_event_ms, of_entry, of_run
 from surecount.history.evidence.input.witnesses import Witnesses, ends_of, first_of_each
@@ -63,6 +63,7 @@ def of_rebuild(old: Witnesses, new: Pipeline, earlier: Sequence[Run], begun: Seq
     lost_ends = [gap for gap in (*old.written_again(), *old.behind_group()) if gap.topic in listed]
     gaps = [
         *_deleted(new, past, earlier, begun, max(old.max_ahead_ms, new.source.max_ahead)),
+        *cut_start.gaps_of_copies(new),
         *old.compacted(new),
         *_compacted_elsewhere(new),
         *first_of_each([*lost_ends, *old.lacking_in_copies(listed)]),

@@ -57,6 +57,11 @@ class Trimmed:
         likely = self.read + AHEAD_MS if self.first is None else self.first + disorder
         return min(likely + max_ahead, certain), certain
 
+    def latest_timestamp(self, ahead_of_append: int | None) -> int:
+        """The likely limit of the Kafka timestamps of its deleted records."""
+        likely, certain = self.limits(max_ahead=0, disorder=0, ahead_of_append=ahead_of_append)
+        return min(max(likely, self.expired or 0), certain)
+
     def rebuilt_limit(self, max_ahead: int, ahead_of_append: int | None) -> int:
         """The limit for a rebuild. It also compares its counts with earlier ones, and so can assume more.
 
@@ -95,8 +100,9 @@ def deleted_until(
     seen = [*_journal_moments(pipeline, journal, topic_ids)]
     found = {}
     for at, one in trimmed(pipeline.kafka, lows, configs, seen, began_ms={}).items():
-        likely, certain = one.limits(max_ahead=0, disorder=0, ahead_of_append=timestamps_ahead_ms([configs[at[0]]]))
-        found[at] = min(max(likely, one.expired or 0), certain), certain
+        ahead_of_append = timestamps_ahead_ms([configs[at[0]]])
+        _, certain = one.limits(max_ahead=0, disorder=0, ahead_of_append=ahead_of_append)
+        found[at] = one.latest_timestamp(ahead_of_append), certain
     return found
 
 

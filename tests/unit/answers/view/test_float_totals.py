@@ -62,7 +62,7 @@ def totals_everywhere(job, view):
     [aggregate], query = pipeline.spec().aggregates, queries.parse(pipeline, None, group_by=["year"])
     rows = [{"aggregate": "usage", **row} for row in job.statements["p"]]
     lines = statement_of(aggregate, rows)
-    assert check(lines, "it").is_valid and json.loads(lines[0])["version"] == 2
+    assert check(lines, "it").is_valid and json.loads(lines[0])["version"] == 4
     with period_source.opened("shop", pipeline.view) as source:
         assert statement_of(aggregate, source.windows(aggregate, T0, T0 + 2 * MINUTE)) == lines
     with closing(Loaded(pipeline, aggregate, lines_of(aggregate, lines))) as loaded:

@@ -7,20 +7,13 @@ from unittest.mock import Mock
 
 import pytest
 
-from surecount.audit.books.differences import Difference
-from surecount.audit.books.report import Report
 from surecount.errors import SurecountError
-from surecount.history.journal.entries import Cut, Recount, Span, Void
-from surecount.history.journal.log import Journal
 from surecount.history.periods import bounds
 from surecount.history.periods.rows import ms_of
 from surecount.history.periods.shapes import aggregate_of, shape_of
-from surecount.history.periods.statement import Draft
 from surecount.model import config
 from surecount.model.config import Pipeline
-from surecount.operate.amend import close_doubts
 from surecount.operate.amend.close import Closer
-from surecount.operate.amend.close_doubts import CODES
 
 BERLIN = {"zone": "Europe/Berlin"}
 
@@ -66,25 +59,6 @@ def test_refusals_name_the_windows() -> None:
         bounds.check_closed(shop, period, period.end - 1)
 
 
-def test_unsettled_and_left_out_windows_concern_only_their_period() -> None:
-    shop = pipeline(hourly={"window": "1 h"})
-    period = bounds.parse(shop, "p", "2026-01-01", "2026-02-01")
-    head: dict[str, Any] = {"at": 0, "by": "", "cut": Cut({}, {}, 0), "reason": ""}
-    draft = Draft(period.aggregates)
-    for start, codes in ((period.end - 3_600_000, {"unsettled", "left_open"}), (period.end, set())):
-        spans = (Span("hourly", start, start + 3_600_000),)
-        void = Void(number=1, unsettled=spans, **head)
-        recount = Recount(number=2, spans=(), left_open=spans, begins={}, config={}, **head)
-        journal = Journal((void, recount))
-        doubts = [*close_doubts.of_marks(period, journal, draft, lambda _: None)]
-        doubts += close_doubts.of_recounts(period, journal, lambda _: None)
-        assert {*Closer(pipeline=shop, flink=None, history={}, accept=CODES)._accepted(doubts)} == codes
-        if codes:
-            with pytest.raises(bounds.RefusedError, match=r"recount-2 has left out[^\0]*with --accept left_open$"):
-                Closer(pipeline=shop, flink=None, history={}, accept=["unsettled"])._accepted(doubts)
-    draft.close()
-
-
 @pytest.mark.parametrize("has_finished", [True, False])
 def test_a_finished_bounded_run_is_audited_as_one(has_finished: bool, monkeypatch: pytest.MonkeyPatch) -> None:
     """Its group may stay behind forever, so the audit must not wait for that."""
@@ -93,19 +67,8 @@ def test_a_finished_bounded_run_is_audited_as_one(has_finished: bool, monkeypatc
     monkeypatch.setattr("surecount.operate.amend.close.audit", audit)
     closer = Closer(pipeline=shop, flink=Mock(running=lambda _: None), history={})
     with pytest.raises(SurecountError, match="asked"):
-        closer._audited(Mock(), Mock(period=bounds.parse(shop, "p", "2026-01-01", "2026-02-01"), view=None))
+        closer._audit(bounds.parse(shop, "p", "2026-01-01", "2026-02-01"), None)
     assert audit.call_args.kwargs["bounded"] is has_finished
-
-
-def test_a_difference_outside_the_period_needs_its_code(monkeypatch: pytest.MonkeyPatch) -> None:
-    shop = pipeline(hourly={"window": "1 h"})
-    in_march = Difference("missing", "no result", aggregate="hourly", start="2026-03-01T00:00:00Z")
-    report = Report("shop", (), (in_march,), 1, {}, (), 1.0)
-    monkeypatch.setattr("surecount.operate.amend.close.audit", lambda *_, **__: report)
-    period = bounds.parse(shop, "p", "2026-01-01", "2026-02-01")
-    candidate = Mock(period=period, view=None, rules=Mock(after_audit=lambda **_: []))
-    with pytest.raises(bounds.RefusedError, match=r"--accept other_windows$"):
-        Closer(pipeline=shop, flink=None, history={})._audited(Mock(), candidate)
 
 
 @pytest.mark.parametrize(

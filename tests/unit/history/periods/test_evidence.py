@@ -8,11 +8,11 @@ import pytest
 from surecount.engine.fields.times import from_rfc3339, to_rfc3339
 from surecount.engine.windowing import window_bounds
 from surecount.history.evidence import exact
+from surecount.history.evidence.closing import CODES
 from surecount.history.evidence.once import Interval, Neighbours
 from surecount.history.journal.entries import Close, Cut, Span
 from surecount.history.periods.rows import MARKS
 from surecount.model.config.windows import window_of
-from surecount.operate.amend.close_doubts import CODES
 
 DAY = 86_400_000
 NEW_YEAR = from_rfc3339("2026-01-01T00:00:00Z")

@@ -123,7 +123,7 @@ def test_the_spelling_is_fixed_and_rows_without_records_or_with_another_key_are_
     totals = {"rows": 3, "count": 6, "late": -3, "sum": sums, "remainder": {"sum": remainder}}
     assert json.loads(head)["totals"] == {"per_customer": totals}
     head, *lines = statement(shop({}, sum=["amount"]), some)
-    assert json.loads(head)["version"] == 1 and lines[2].endswith(b'"sum":{"amount":%d}}\n' % 10**40)
+    assert json.loads(head)["version"] == 4 and lines[2].endswith(b'"sum":{"amount":%d}}\n' % 10**40)
 
 
 @pytest.mark.parametrize("customer", [None, '"},"start":"', "a\0␀", "é" * 2_000])
@@ -151,7 +151,7 @@ def test_a_changed_statement_is_told_what_is_wrong() -> None:
         assert problem in check(lines, "it").problems[0]
     assert not check([], "it").is_valid
     with pytest.raises(NewerFormatError):
-        check([head.replace(b'"version":2', b'"version":4')], "it")
+        check([head.replace(b'"version":4', b'"version":5')], "it")
 
 
 def test_every_changed_byte_fails_verify_without_kafka(tmp_path: Path) -> None:

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterator, Sequence
 
 from surecount._util.code_digests import are_different
-from surecount.audit.books.differences import Difference
-from surecount.audit.books.report import Report
-from surecount.engine.fields.reasons import DECODE_FAILED, EVENT_TIME_AHEAD, TRANSFORM_FAILED
+from surecount.engine.fields.reasons import BEYOND_HORIZON, DECODE_FAILED, EVENT_TIME_AHEAD, TRANSFORM_FAILED
 from surecount.engine.windowing import window_bounds
+from surecount.history.evidence.cures import Obstacle, recount_fix
 from surecount.history.evidence.doubts import Doubt
+from surecount.history.evidence.exact import PARTIAL
 from surecount.history.evidence.rules import (
     EVENT_TIME,
     SCHEMA,
@@ -20,14 +20,17 @@ from surecount.history.evidence.rules import (
     had_other_event_time,
     other_rules,
 )
-from surecount.history.journal.entries import Close, Span
+from surecount.history.evidence.verdict import NO_LEDGER
+from surecount.history.journal.entries import Span
 from surecount.history.journal.log import Journal
 from surecount.history.periods.bounds import Period, shown
 from surecount.history.versions import NO_PAST, History
 from surecount.model import loaded_code
 from surecount.model.config import Pipeline
 from surecount.model.config.generations import REBUILD
-from surecount.operate.amend.close_doubts import MIXED_RULES, PARTIAL, TOO_OLD, Obstacle, recount_fix
+
+MIXED_RULES = "mixed_rules"
+LEFT_OPEN = "left_open"
 
 _UPGRADE = "run `surecount upgrade PIPELINE` first"
 _DEPLOY = f"put the jobs' code beside the pipeline file, or {_UPGRADE}"
@@ -56,7 +59,7 @@ class PeriodRules:
         self._reasons = reasons
         self._obstacle = obstacle
         self._code_of_jobs = code_of_jobs(history)
-        has_rejects = any(reason != TOO_OLD for reason in reasons)
+        has_rejects = any(reason != BEYOND_HORIZON for reason in reasons)
         lacking = {"has_rejects": has_rejects, "has_rejects_ahead": EVENT_TIME_AHEAD in reasons}
         self._others = [*other_rules(pipeline, history, journal, period.spans, code=None, **lacking)]
 
@@ -74,6 +77,23 @@ class PeriodRules:
     @property
     def _has_other_code_here(self) -> bool:
         return are_different(self._code_here, self._code_of_jobs or "")
+
+    def of_ledger(self) -> Iterator[Doubt]:
+        """Without a run in the ledger, the present rules are only assumed."""
+        if not any(version.is_recorded for version in self._history.get("aggregate", NO_PAST).versions):
+            problem = "no run ledger tells whether the whole period was counted by the present rules"
+            fix = f"if the job has one, name its cluster with --flink; or, if Kafka has all raw records, {REBUILD}"
+            yield Doubt(NO_LEDGER, problem, fix)
+
+    def of_recounts(self) -> Iterator[Doubt]:
+        """The windows that a recount has left out, which so have the rules from before it."""
+        period = self._period
+        left = [(recount, period.clipped(span)) for recount, span in self._journal.left_open() if period.overlaps(span)]
+        if left:
+            recount, span = left[0]
+            problem = f"{recount.id} has left out the windows of {span.aggregate} from {shown(span.begin, period.zone)}"
+            fix = recount_fix([span for _, span in left], self._obstacle, period.zone)
+            yield Doubt(LEFT_OPEN, f"{problem}, which were open then", fix)
 
     def before_audit(self) -> Iterator[Doubt]:
         """The doubts that no audit can clear."""
@@ -120,10 +140,11 @@ class PeriodRules:
             # The audit believes such rejects, since a function may fail for a passing cause.
             yield self._doubt(MIXED_RULES, changed, "was counted by other code, which may have failed on valid records")
 
-    def of_moved_events(self, audit_of: Callable[[Close], Report]) -> Iterator[Doubt]:
+    def of_moved_events(self, moved_in: Callable[[str], Collection[str]]) -> Iterator[Doubt]:
         """Functions and the rules of a zone decide event times, too. So a recount may have taken in billed events.
 
         The closed period before this one then counts other records by the present rules. Other sums do not matter.
+        ``moved_in`` names the aggregates with other counts in a closed period. It costs an audit.
         """
         period, source = self._period, self._pipeline.source
         if not (source.functions or self._pipeline.spec().event_time.zone):
@@ -136,19 +157,21 @@ class PeriodRules:
         recounts = (one for one in self._journal.recounts if one.number > last.number and one.adjustments.records)
         if not any(period.overlaps(span) for recount in recounts for span in recount.spans):
             return
-        differences = audit_of(last).differences
-        if moved := sorted({one.aggregate for one in differences if one.aggregate in names and _has_other_count(one)}):
+        if moved := sorted(names.intersection(moved_in(last.name))):
             problem = f"the present code gives the closed period {last.name} other events, which may be billed twice"
             spans = [Span(name, last.begin, last.end) for name in moved]
             yield Doubt(MIXED_RULES, problem, recount_fix(spans, self._obstacle, self._period.zone))
 
-    def explain(self, differences: Sequence[Difference], recount: str) -> tuple[str, str]:
-        """A likely cause of the audit's differences, which may be empty, and their fix, by default ``recount``."""
+    def explain(self, recount: str, *, is_of_records: bool) -> tuple[str, str]:
+        """A likely cause of the audit's differences, which may be empty, and their fix, by default ``recount``.
+
+        ``is_of_records`` says that one of them is in no window.
+        """
         if self._has_other_code_here:
             return "the jobs run other code than the pipeline file has beside it", f"{_DEPLOY}; then {recount}"
         versions = [version for job in ("ingest", "aggregate") for version in self._history.get(job, NO_PAST).versions]
         has_changed = len({version.code for version in versions}) > 1
-        if has_changed and any(not difference.start for difference in differences):
+        if has_changed and is_of_records:
             # A recount replaces the numbers of windows, but not what the jobs have rejected, dropped or passed on.
             return "an upgrade has changed your code, which now chooses other records", REBUILD
         if changed := [other for other in self._others if other.is_code_only]:
@@ -171,11 +194,6 @@ class PeriodRules:
     def _whole_windows(self, span: Span) -> Span:
         window = self._pipeline.spec().by_name[span.aggregate].window
         return span._replace(end=window_bounds.end(window, span.end - 1))
-
-
-def _has_other_count(difference: Difference) -> bool:
-    expected, found = (amount.count if amount else 0 for amount in (difference.expected, difference.found))
-    return expected != found
 
 
 def _parts(others: Sequence[OtherRules]) -> list[str]:
