@@ -38,6 +38,7 @@ FORGETFUL = '[source]\ndeduplicate = "inline"\nremember = "3 d"'
 WITH_SETS = 'max = ["amount"]\ndistinct = ["amount"]'
 JUNK = ("--accept", "open_rejects")
 """The meter's January has a reject."""
+DISMISS = ("rejects dismiss", "--note", "junk", "--yes")
 
 
 def make(simulate, more=KEPT, source=INLINE):
@@ -123,6 +124,7 @@ def test_the_follower_reads_each_record_once(meter, monkeypatch):
 
 @pytest.mark.parametrize("amendments", ["", "void", "void recount"])
 def test_a_followed_close_reads_no_raw_record_of_its_month(meter, monkeypatch, amendments):
+    meter.command(*DISMISS)
     follow_until(meter, "2025-01-20", "2025-02-01")
     if "void" in amendments:
         meter.command("void", "--id", "e1", *REASON)
@@ -133,7 +135,7 @@ def test_a_followed_close_reads_no_raw_record_of_its_month(meter, monkeypatch, a
     follow_until(meter, "2025-02-20")
 
     with raw_reads(monkeypatch) as read:
-        closed = meter.close(*JUNK)
+        closed = meter.close()
 
     assert read["2025-01"] == 0
     assert (closed["audit"]["proof"], closed["audit"]["unproven"]) == ("subtotals", [])
@@ -155,6 +157,7 @@ def spool(meter, numbers):
 
 
 def test_a_followed_close_takes_the_numbers_of_a_spool_from_subtotals(meter, monkeypatch):
+    meter.command(*DISMISS)
     spool(meter, [0, 1, 2])
     follow_until(meter, "2025-01-20")
     spool(meter, [3, 4])
@@ -162,7 +165,7 @@ def test_a_followed_close_takes_the_numbers_of_a_spool_from_subtotals(meter, mon
     spool(meter, [5])
 
     with raw_reads(monkeypatch) as read:
-        meter.close(*JUNK)
+        meter.close()
 
     assert read["2025-01"] == 0
     assert meter.ask("audit")["spools"] == meter.ask("audit", "--fresh")["spools"]
