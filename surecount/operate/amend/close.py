@@ -295,7 +295,7 @@ class Closer:
             unchecked=close_candidate.unchecked(candidate, report, followed, lacking),
             lacking=[] if view else close_findings.lacking_aggregates(period, report),
             misses_rejects=close_findings.misses_rejects(report),
-            copies=report.copies and close_findings.described_copies(report.copies),
+            copies=None if report.copies is None else close_findings.described_copies(report.copies),
             moved=lambda name: close_findings.with_other_counts(self._audit_of(journal.periods[name])),
         )
 
