@@ -283,7 +283,8 @@ class Client:
     ) -> dict[str, Any]:
         """Send rejects again after a fix, each exactly once. Returns what ``surecount rejects replay --json`` prints.
 
-        ``forgotten`` decides on rejects of which Kafka no longer knows whether they were replayed.
+        ``forgotten`` decides on rejects of which Kafka no longer knows whether they were replayed. If it withholds
+        rejects that it cannot check, it sends the others, and then raises SurecountError.
         """
         from surecount.feed.rejects.replay import replay
         from surecount.operate.lifecycle.clusters import with_counted_past
@@ -292,8 +293,7 @@ class Client:
             raise SurecountError(f"forgotten = {forgotten!r}: no such choice", 'choose "skip" or "send"')
         pipeline, past = with_counted_past(self._pipeline, self._directory, self._flink, self._on_note)
         summary = replay(pipeline, _names(reason), dry_run=dry_run, forgotten=forgotten, history=past)
-        for warning in summary.warnings:
-            self._on_note(warning)
+        summary.check_whole()
         return summary.to_dict()
 
     def update_view(self, *, accept: Collection[str] = ()) -> None:
@@ -614,7 +614,7 @@ class Client:
         from surecount.history.periods.bounds import optional_range
 
         between = optional_range(self._pipeline, _optional_text(since), _optional_text(until), None)
-        return Selection(*(between or ()), reasons=_names(reason))
+        return Selection.of(between, _names(reason))
 
     def _reject_items(
         self, reason: str | Collection[str], since: str | datetime | None, until: str | datetime | None

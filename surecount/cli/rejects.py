@@ -119,7 +119,7 @@ def _load(file: Path, directory: Path, flink: str | None) -> config.Pipeline:
 
 def _selection(pipeline: config.Pipeline, since: str | None, until: str | None, reasons: list[str] | None) -> Selection:
     reading.check_reasons(reasons or ())
-    return Selection(*(optional_range(pipeline, since, until, None) or ()), reasons=reasons or ())
+    return Selection.of(optional_range(pipeline, since, until, None), reasons or ())
 
 
 def _items(pipeline: config.Pipeline, selection: Selection, directory: Path, flink: str | None) -> Iterator[Item]:
@@ -281,15 +281,13 @@ def replay(
 ) -> None:
     """Send rejects again, each exactly once, after a fix.
 
-    If interrupted, run the same command again. A record that is rejected again becomes a new reject.
+    If interrupted, run the same command again. A record that is rejected again stays one open reject.
 
-    It leaves out the events that already count, by the clean topic or, with inline deduplication, by the raw topics and
-    the run ledger. It warns if it cannot know them all, as after retention; --dry-run shows that beforehand. It also
-    leaves out void events, and those that a recount has counted.
+    It leaves out the events that already count, void and recounted events, and dismissed rejects. If it cannot check an
+    event, as after retention, it withholds the reject for good, sends the others, and exits with 1.
 
-    Three reasons are replayed only if --reason names them. beyond_horizon may be copies of events that Kafka
-    no longer has, tombstone has no value to correct, and kafka_timestamp would get the time of the replay as event
-    time.
+    Three reasons are replayed only if --reason names them. beyond_horizon may be copies of old events, tombstone has no
+    value to correct, and kafka_timestamp would get the time of the replay as event time.
 
     Kafka keeps the replayed offsets for offsets.retention.minutes of the brokers, 7 days by default. After that, the
     replay topic shows which rejects were replayed. Without that topic, --forgotten has to decide on older rejects.
@@ -302,5 +300,4 @@ def replay(
         print_json(summary.to_dict())
     else:
         out.print(str(summary))
-    for warning in summary.warnings:
-        print_warning(warning)
+    summary.check_whole()

@@ -219,12 +219,9 @@ def test_a_recount_that_adds_a_credit_after_a_deletion_says_that_it_lowers_a_num
     assert "amount -5" in meter.command(*recount, "--trust-timestamps")
 
 
-@pytest.mark.parametrize(
-    ("kept_days", "warning"),
-    [(50, "may count nowhere"), (-1, "may count twice: Kafka has deleted records of shop.in that recount-1 has read")],
-)
-def test_a_backfill_does_not_hide_from_a_replay_that_a_recounted_event_is_deleted(simulate, kept_days, warning):
-    meter = Meter(simulate, KEPT, source=FORGETS)
+@pytest.mark.parametrize("kept_days", [50, -1])
+def test_a_backfill_does_not_hide_from_a_replay_that_a_recounted_event_is_deleted(simulate, kept_days):
+    meter = Meter(simulate, KEPT)
     meter.send(1)
     meter.live_until("2025-02-03")
     meter.send(50, at="2025-01-20", id="old")
@@ -236,5 +233,6 @@ def test_a_backfill_does_not_hide_from_a_replay_that_a_recounted_event_is_delete
     meter.keep(kept_days, "in")
     meter.send(50, at="2025-01-20", id="old")
 
-    replayed = meter.ask("rejects replay", "--reason=beyond_horizon", "--dry-run")
-    assert any(warning in one for one in replayed["warnings"]), replayed
+    replayed = meter.ask("rejects replay", "--reason=beyond_horizon", "--dry-run", expect=1)
+    assert (replayed["replayed"], replayed["withheld"]) == ([], 1)
+    assert "Kafka has deleted records of shop.in that recount-1 has read" in replayed["warnings"][0]

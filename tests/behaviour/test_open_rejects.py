@@ -1,6 +1,7 @@
 """A reject is open until it is replayed, recounted or dismissed, or its event counts or is void."""
 
 import json
+from unittest import mock
 
 import pytest
 
@@ -8,11 +9,13 @@ from surecount.feed.rejects import covered
 from surecount.feed.rejects.of_period import outstanding
 from surecount.history.journal.reading import read_journal
 from surecount.model import config
+from surecount.model.spec import NEVER
 from tests.simulation.histories.rules import ms_of
-from tests.simulation.meter import JANUARY, Meter
+from tests.simulation.meter import BEHIND_INGEST, FORGETS, JANUARY, Meter
 from tests.simulation.owner import INGEST, INLINE, MODES, Owner
 
 CHECK = 'check = [{ field = "amount", max = 100 }]'
+TOO_OLD = ("rejects replay", "--reason", "beyond_horizon")
 DISMISS = ("rejects dismiss", "--note", "a test device", "--yes")
 
 
@@ -116,3 +119,46 @@ def test_a_reject_belongs_to_its_event_time_or_else_to_its_kafka_timestamp(simul
         {"reason": "event_time_ahead", "value": "ada", "count": 1},
         {"reason": "mistyped_field", "value": "bob", "count": 1},
     ]
+
+
+def test_a_replay_does_not_send_what_is_dismissed(simulate):
+    owner = owner_of(simulate, INLINE)
+    owner.send(500)
+    owner.command(*DISMISS)
+    owner.send(600)
+    owner.upgrade("max = 100", "max = 1000")
+    assert [one["count"] for one in owner.ask("rejects replay")["replayed"]] == [1]
+    owner.skip_to("2025-02-03")
+    assert [row["sum"]["amount"] for row in owner.rows()] == [600]
+
+
+@pytest.mark.parametrize("mode", ['deduplicate = "inline"', BEHIND_INGEST], ids=["inline", "ingest"])
+def test_a_replay_withholds_for_good_what_it_cannot_check(simulate, mode):
+    meter = Meter(simulate, "[state]\nbuckets = 1\n", source=f"{mode}\n{FORGETS}")
+    meter.keep(400, "rejects")
+    meter.send(1_000, id="twice")
+    meter.live_until("2025-01-25")
+    meter.send(1_000, id="twice", ts=ms_of("2025-01-01T00:01:00Z"))
+    assert states(meter) == [(1_000, "open")]
+
+    first = meter.ask(*TOO_OLD, expect=1)
+    assert (first["replayed"], first["withheld"]) == ([], 1)
+    assert [entry["id"] for entry in meter.ask("journal")] == ["withhold-1"]
+    # Its offsets expire, and Kafka forgets that it has ever deleted anything.
+    meter.live_until("2025-02-10")
+    with mock.patch("surecount.feed.rejects.duplicates.deleted_until_ms", return_value=NEVER):
+        assert "surecount rejects dismiss" in meter.refusal(*TOO_OLD)
+    assert (meter.run.read("shop.replay"), states(meter)) == ([], [(1_000, "open")])
+
+    meter.command(*DISMISS)
+    assert meter.ask(*TOO_OLD)["replayed"] == []
+
+
+def test_a_replay_sends_what_the_job_remembers_although_kafka_has_deleted_records(simulate):
+    meter = Meter(simulate, source=f'deduplicate = "inline"\nremember = "60 d"\n{CHECK}')
+    meter.keep(400, "rejects")
+    meter.send(500)
+    meter.live_until("2025-01-20")
+    meter.upgrade("max = 100", "max = 1000")
+    assert meter.ask("rejects replay")["replayed"][0]["count"] == 1
+    assert states(meter) == [(500, "replayed")]

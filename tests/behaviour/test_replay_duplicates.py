@@ -7,13 +7,11 @@ from collections import Counter
 from dataclasses import replace
 
 from confluent_kafka import TopicPartition
-from typer.testing import CliRunner
 
 from surecount._util.waiting import wait_until
 from surecount.audit.run import audit
-from surecount.cli.rejects import app
 from surecount.cluster.kafka import clients
-from surecount.feed.rejects.duplicates import IN_CLEAN, IN_REPLAY, REPEATED
+from surecount.feed.rejects.duplicates import IN_CLEAN, REPEATED
 from surecount.feed.rejects.replay import replay
 from surecount.model import config
 from surecount.operate.doctor import health
@@ -105,7 +103,7 @@ def test_old_copies_are_left_out_and_other_old_records_count_once(simulate):
     assert "count again" not in report.summary()
 
 
-def test_the_command_names_duplicates_and_warns_if_clean_records_are_deleted(simulate):
+def test_the_command_names_duplicates_and_withholds_rejects_if_clean_records_are_deleted(simulate):
     run = simulate(PIPELINE)
     outputs, properties = run.pipeline.topics, clients.properties(run.pipeline.kafka)
     producer = clients.producer(properties)
@@ -118,16 +116,15 @@ def test_the_command_names_duplicates_and_warns_if_clean_records_are_deleted(sim
             producer.produce(outputs.rejects, event(name, OLD), partition=0, headers=headers)
         producer.flush()
 
-    def command(*more):
-        arguments = ["replay", str(run.file), "--reason", "beyond_horizon", *more]
-        done = CliRunner().invoke(app, arguments, catch_exceptions=False)
-        assert done.exit_code == 0
+    def command(*more, code=0):
+        done = run.attempt("rejects replay", "--reason", "beyond_horizon", *more)
+        assert done.code == code, done.err
         return done
 
     for name in ("deleted", "kept"):
         producer.produce(outputs.clean, event(name, OLD), partition=0)
     reject("kept")
-    assert command().stdout.splitlines() == [
+    assert command().out.splitlines() == [
         "nothing to replay",
         "1 left out, 1 of them as duplicates",
         f"  1 beyond_horizon: {IN_CLEAN}",
@@ -136,15 +133,10 @@ def test_the_command_names_duplicates_and_warns_if_clean_records_are_deleted(sim
     for done in admin.delete_records([TopicPartition(outputs.clean, 0, 2)]).values():
         done.result(30)
     # The duplicate stays left out, although its clean record is gone.
-    assert json.loads(command("--json").stdout)["replayed"] == []
+    assert json.loads(command("--json").out)["replayed"] == []
 
     reject("new")
-    warning = f"replayed events may count twice: {outputs.clean} no longer has its older records"
-    warning += "; ingest still drops a copy if source.remember has kept its id"
-    assert json.loads(command("--dry-run", "--json").stdout)["warnings"] == [warning]
-    assert f"warning: {warning}" in command().stderr
-    reject("new")
-    found = json.loads(command("--json").stdout)
-    assert (found["duplicates"], found["warnings"]) == (1, [])
-    assert {"reason": "beyond_horizon", "why": IN_REPLAY, "count": 1} in found["left_out"]
-    assert [message.value() for message in run.read(outputs.replay)] == [event("new", OLD)]
+    why = f"Kafka has deleted records of {outputs.clean} that may have counted its event"
+    assert json.loads(command("--dry-run", "--json", code=1).out)["warnings"] == [why]
+    assert "surecount rejects dismiss" in " ".join(command(code=1).err.split())
+    assert run.read(outputs.replay) == []

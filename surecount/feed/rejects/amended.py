@@ -40,7 +40,7 @@ _MAY = "its event may have been recounted, but "
 _TABLES = """
 PRAGMA journal_mode = OFF;
 CREATE TABLE waiting (reject);
-CREATE TABLE chosen (reject PRIMARY KEY, event, void, windows, doubt, risk) WITHOUT ROWID;
+CREATE TABLE chosen (reject PRIMARY KEY, event, void, windows, doubt) WITHOUT ROWID;
 CREATE INDEX by_event ON chosen (event);
 CREATE TABLE copies (event, recount, is_not_clean, kafka_ms, pathway, topic, part, position, windows);
 CREATE INDEX by_rank ON copies (event, recount, is_not_clean, kafka_ms, pathway, topic, part, position);
@@ -49,11 +49,6 @@ _FIRST_COPY = """
 SELECT windows FROM copies WHERE event = ? AND recount = ?
 ORDER BY is_not_clean, kafka_ms, pathway, topic, part, position LIMIT 1
 """
-
-
-def is_recounted(why: str) -> bool:
-    """Whether an explanation says that a recount has counted a reject's event."""
-    return why.startswith("recount-") and _COUNTED in why
 
 
 def is_void(why: str) -> bool:
@@ -67,14 +62,13 @@ def is_wholly_recounted(why: str) -> bool:
 
 
 class Amended:
-    """The void and recounted events among the rejects of a replay. ``gaps`` says what could not be checked."""
+    """The void and recounted events among the rejects of a replay. ``gaps`` says what has kept it from looking."""
 
     def __init__(self, pipeline: Pipeline, journal: Journal, database: sqlite3.Connection) -> None:
         self._pipeline, self._journal, self._database = pipeline, journal, database
         self._recounts: list[Recounted] = []
         self._missing: dict[str, Span] = {}
         self._lacking: Counter[str] = Counter()
-        self._doubted: Counter[str] = Counter()
         self.gaps: list[str] = []
         if journal.is_hidden:
             topic = pipeline.journal_topics.journal
@@ -108,10 +102,10 @@ class Amended:
 
     def explain(self, reject: Reject, *, is_counted: bool = False) -> str | None:
         """Return why a reject is left out, or None. One that ``is_counted`` by the jobs needs no recount."""
-        query = "SELECT event, void, windows, doubt, risk FROM chosen WHERE reject = ?"
+        query = "SELECT event, void, windows, doubt FROM chosen WHERE reject = ?"
         if (row := self._database.execute(query, (reject.position,)).fetchone()) is None:
             return None
-        event, void, wanted, doubt, risk = row
+        event, void, wanted, doubt = row
         if void or is_counted:
             return f"{void}{_VOID}" if void else None
         counted = {
@@ -121,13 +115,8 @@ class Amended:
             for window in pickle.loads(windows)
             if recount.is_newest(window) and any(one.name == window.aggregate for one in self._pipeline.aggregate)
         }
-        if not counted and doubt:
-            self._doubted[doubt] += 1
-            return f"{_MAY}{doubt}"
         if not counted:
-            if risk and risk not in self.gaps:
-                self.gaps.append(risk)
-            return None
+            return f"{_MAY}{doubt}" if doubt else None
         if reject.reason in BY_LIMITS:
             self._note_missing(pickle.loads(wanted))
             return f"{_MAY}the recount may have rejected it, too"
@@ -150,14 +139,6 @@ class Amended:
             for name, span in sorted(self._missing.items())
         ]
 
-    def doubts(self) -> list[str]:
-        """Warn of the rejects that :meth:`explain` has left out without finding their events."""
-        return [
-            f"{number:,} of the rejects that were left out may count nowhere: {doubt}; "
-            "compare their windows with your own records"
-            for doubt, number in sorted(self._doubted.items())
-        ]
-
     def _note_missing(self, windows: Sequence[Counted]) -> str:
         for name, _, start, end in windows:
             known = self._missing.get(name, Span(name, start, end))
@@ -172,23 +153,20 @@ class Amended:
         places = [*map(origins.of, rejects)]
         records = [with_origin(reject, found[-1]) for reject, found in zip(rejects, places, strict=True)]
         events, wanted = ids.of(records), windows.of(records, [*map(replayed_ms, records)])
-        doubts, risks = [""] * len(records), [""] * len(records)
+        doubts = [""] * len(records)
         for recount in self._recounts:
             for row, counted in enumerate(recount.windows(records)):
                 is_clean = recount.had_in_clean(places[row])
                 read = [origin for origin in places[row] if recount.has_read(origin) and recount.takes(origin)]
                 if is_clean or read:
                     self._add_copy(events[row], recount, records[row], counted, is_clean=is_clean)
-                may_hide = partial(recount.may_hide, records[row], (*counted, *wanted[row]), ids.reach_ms)
-                if may_hide(recount.likely_ms):
+                if recount.may_hide(records[row], (*counted, *wanted[row]), ids.reach_ms):
                     doubts[row] = recount.gap
-                elif may_hide(recount.certain_ms):
-                    risks[row] = f"{recount.gap}, and they may have been newer than those that remain"
         for row, reject in enumerate(rejects):
             by_origin = (self._journal.void_origins[one].id for one in places[row] if one in self._journal.void_origins)
             void = voids.get(events[row] or b"") or next(by_origin, None)
-            values = (reject.position, events[row], void, pickle.dumps(wanted[row]), doubts[row], risks[row])
-            self._database.execute("INSERT INTO chosen VALUES (?, ?, ?, ?, ?, ?)", values)
+            values = (reject.position, events[row], void, pickle.dumps(wanted[row]), doubts[row])
+            self._database.execute("INSERT INTO chosen VALUES (?, ?, ?, ?, ?)", values)
 
     def _searched(self) -> dict[TopicPartition, tuple[int, int]]:
         """The ranges that have those of all recounts."""

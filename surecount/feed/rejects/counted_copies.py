@@ -23,8 +23,8 @@ from surecount.model.config import Pipeline
 class CountedCopies:
     """Judges records of the job's input: by the list of dropped records, and by the rules that the job had then.
 
-    It waits up to ``wait_s`` for the job to commit a record. ``gaps`` says what could not be found out. It
-    ``has_inferred`` that a record counts if the list has lost it, and the topic of rejects would still have its reject.
+    It waits up to ``wait_s`` for the job to commit a record. ``gaps`` says what could not be found out now. A record
+    counts if the list has lost it, and the topic of rejects would still have its reject.
     """
 
     def __init__(
@@ -37,10 +37,9 @@ class CountedCopies:
         self._windows = cache(lambda number: EventWindows(versions[number].pipeline))
         self._has_all_rejects = not any(low for low, _ in committed_ranges(pipeline).values())
         self.gaps: set[str] = set()
-        self.has_inferred = False
 
-    def among(self, run: Run) -> Iterator[int]:
-        """Yield the offsets of the records that count. None of them may have a reject."""
+    def among(self, run: Run) -> Iterator[tuple[int, bool]]:
+        """Yield the offsets of the records that may count, and whether that is sure. None of them may have a reject."""
         pipeline, at = self._pipeline, run.topic_partition
         is_replayed = at[0] == pipeline.topics.replay  # a replay takes these as sent, read or not
         if not is_replayed:
@@ -50,14 +49,13 @@ class CountedCopies:
             windows = self._windows(number).of(records, [*map(stated_ms, records)])
             for offset, fate, counts_in in zip(offsets, self._fates.of(at, offsets), windows, strict=True):
                 if fate == KEPT and counts_in:
-                    yield offset
+                    yield offset, True
                 elif fate == KEPT and not self._is_recorded:
                     self.gaps.add("no run ledger tells whether earlier rules have counted a copy that these refuse")
                 elif fate == UNKNOWN and counts_in and self._has_all_rejects:  # it counts, or another copy does
-                    self.has_inferred = True
-                    yield offset
+                    yield offset, True
                 elif fate == UNKNOWN and counts_in:
-                    self.gaps.add(f"{pipeline.dropped_topic} no longer tells which copies count; a recount is exact")
+                    yield offset, False
                 elif fate == UNREAD and counts_in and not is_replayed:
                     self.gaps.add(f"{pipeline.aggregate_job.name} has not read all their copies in {at[0]} yet")
 

@@ -1,8 +1,8 @@
 """Find the rejects whose replay would count an event twice.
 
 Ingest takes a replayed record of any age, also if it has forgotten the ids of that time. So the replay itself looks for
-each event in the clean topic, among the records of earlier replays, and among the other rejects. It does so with
-``source.remember``, too: a reject's ids may have been forgotten before that was set, or its event time may be far off.
+each event in the clean topic, among the records of earlier replays, and among the other rejects. An event is
+*unchecked* if Kafka may have deleted a copy, and the job may have forgotten its id.
 With inline deduplication, the counted records of the job's input take the place of the clean topic.
 
 The ids of the rejects are in a temporary SQLite database on disk. The topics are read once, from the horizon
@@ -14,7 +14,8 @@ from __future__ import annotations
 import sqlite3
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager
-from functools import partial
+from functools import cached_property, partial
+from typing import NamedTuple
 
 import numpy as np
 from confluent_kafka import Message
@@ -27,18 +28,17 @@ from surecount.cluster.kafka.patterns import reads
 from surecount.cluster.kafka.ranges import Ranges
 from surecount.cluster.kafka.reader import offset_of, partition_of
 from surecount.engine.dedup.id_log import Ids
-from surecount.engine.fields import failures, reasons, times
+from surecount.engine.fields import failures, reasons
 from surecount.errors import SurecountError
 from surecount.feed.rejects.counted_copies import CountedCopies
-from surecount.feed.rejects.event_ids import EventIds, words
+from surecount.feed.rejects.event_ids import EventIds, stated_ms, words
+from surecount.feed.rejects.event_times import EventTimes, stated_time
+from surecount.feed.rejects.forgotten_events import deleted_until_ms, remembered_from_ms
 from surecount.feed.rejects.origins import as_rejected
 from surecount.feed.rejects.reading import Reject, committed_ranges, read, read_messages
-from surecount.history.deletions.outputs import deleted_from
-from surecount.history.deletions.retention import trimmed
-from surecount.history.journal.log import Journal
 from surecount.history.log import KafkaLog, OnProgress
 from surecount.history.partitions import Partitions
-from surecount.history.scope import moved, since
+from surecount.history.scope import since
 from surecount.history.versions import History
 from surecount.model.config import Pipeline
 from surecount.model.spec import FOREVER
@@ -60,29 +60,38 @@ SELECT 1 FROM chosen WHERE id = ? AND NOT EXISTS (SELECT 1 FROM rejected WHERE (
 """
 _TABLES = """
 PRAGMA journal_mode = OFF;
-CREATE TABLE chosen (part, position, id, is_accepted, written_ms, PRIMARY KEY (part, position)) WITHOUT ROWID;
+CREATE TABLE chosen (part, position, id, is_accepted, written_ms, time_ms, earliest_ms,
+    PRIMARY KEY (part, position)) WITHOUT ROWID;
 CREATE INDEX by_id ON chosen (id, is_accepted, written_ms);
 CREATE TABLE found (id PRIMARY KEY, why) WITHOUT ROWID;
+CREATE TABLE unsure (id PRIMARY KEY) WITHOUT ROWID;
 CREATE TABLE rejected (topic, part, position, PRIMARY KEY (topic, part, position)) WITHOUT ROWID;
 CREATE TABLE rejected_again (reject PRIMARY KEY) WITHOUT ROWID;
 """
 
 
+class Unchecked(NamedTuple):
+    """Why a replay of a reject might count its event twice, and whether a recount can still decide that."""
+
+    why: str
+    can_be_recounted: bool = False
+
+
 class Duplicates:
-    """The duplicates among the rejects that a replay sends to ingest. ``gaps`` says what could not be checked."""
+    """The duplicates among the rejects that a replay sends to ingest. ``gaps`` says what has kept it from looking."""
 
     def __init__(
         self, pipeline: Pipeline, database: sqlite3.Connection, history: History | None = None, *, waits: bool = True
     ) -> None:
         self._pipeline, self._history = pipeline, history or {}
         self._wait_s = min(2 * pipeline.checkpoint.interval / 1000 + _COMMIT_S, _LONGEST_WAIT_S) if waits else 0
-        self._database = database
+        self._database, self._times = database, EventTimes(pipeline)
         # Set for a hash of each chosen id, so that most other ids need no query.
         self._marks = np.zeros(_MARKS, bool)
         self._oldest_ms: int | None = None
         self._since_ms = FOREVER
         self.gaps: list[str] = []
-        self.remarks: list[str] = []
+        self._deleted_until_ms: dict[str, int] = {}
         database.executescript(_TABLES)
 
     def search(self, rejects: Iterable[Reject], is_chosen: Callable[[Reject], bool], on_progress: OnProgress) -> None:
@@ -111,6 +120,27 @@ class Duplicates:
         ).fetchone()
         return None if first in (None, at) else REPEATED
 
+    def unchecked(self, reject: Reject) -> Unchecked | None:
+        """Say why the event of a reject may count although :meth:`explain` has not found it."""
+        ask, at = self._database.execute, (reject.partition, reject.offset)
+        query = "SELECT id, time_ms, earliest_ms FROM chosen WHERE part = ? AND position = ? AND is_accepted = 1"
+        if (row := ask(query, at).fetchone()) is None:
+            return None  # the job will reject or filter it
+        event, time_ms, earliest_ms = row
+        if reject.reason != reasons.BEYOND_HORIZON and time_ms >= self._remembered_from_ms:
+            return None  # the job drops it if it is a copy
+        for topic, until_ms in sorted(self._deleted_until_ms.items()):
+            if earliest_ms <= until_ms:
+                return Unchecked(f"Kafka has deleted records of {topic} that may have counted its event")
+        if ask("SELECT 1 FROM unsure WHERE id = ?", (event,)).fetchone():
+            why = f"{self._pipeline.dropped_topic} no longer tells whether another record of its event counts"
+            return Unchecked(why, can_be_recounted=True)
+        return None
+
+    @cached_property
+    def _remembered_from_ms(self) -> int:
+        return remembered_from_ms(self._pipeline, self._history)
+
     def _noted(self, rejects: Iterable[Reject]) -> Iterator[Reject]:
         """Pass rejects on, and note which earlier replays have ended as rejects again."""
         job = self._pipeline.reading_job.name
@@ -128,17 +158,26 @@ class Duplicates:
         added = unread = 0
         for part in parts(rejects):
             rows = []
-            for reject, event, is_accepted in zip(part, ids.of(part), ids.are_accepted(part), strict=True):
+            columns = zip(part, ids.of(part), ids.are_accepted(part), self._times_of(part), strict=True)
+            for reject, event, is_accepted, time_ms in columns:
                 if event is not None:
-                    rows.append((reject.partition, reject.offset, event, is_accepted, reject.written_ms))
+                    earliest_ms = min(time_ms, max(0, stated_ms(reject))) - ids.reach_ms
+                    row = (reject.partition, reject.offset, event, is_accepted, reject.written_ms)
+                    rows.append((*row, time_ms, earliest_ms))
                 # Ingest could read its id. Others without an id will be rejected again.
                 unread += event is None and reject.reason == reasons.BEYOND_HORIZON
-            self._database.executemany("INSERT INTO chosen VALUES (?, ?, ?, ?, ?)", rows)
+            self._database.executemany("INSERT INTO chosen VALUES (?, ?, ?, ?, ?, ?, ?)", rows)
             self._marks[words([row[2] for row in rows])[:, 0] % _MARKS] = True
             added, self._since_ms = added + len(rows), min(self._since_ms, ids.earliest_ms(part))
         if unread:
             self.gaps.append(f"this pipeline file finds no event id in {unread:,} of the rejects")
         return added > 0
+
+    def _times_of(self, rejects: Sequence[Reject]) -> list[int]:
+        """The oldest event time of each. Without id fields no function is needed, and copies have one timestamp."""
+        if not self._pipeline.source.id_fields:
+            return [*map(stated_time, rejects)]
+        return [*map(min, self._times.of(rejects))]
 
     def _search_clean(self, ids: EventIds, on_progress: OnProgress) -> None:
         topic, kept, unread = self._pipeline.topics.clean, self._settled_ranges(), 0
@@ -162,13 +201,11 @@ class Duplicates:
                     )
                     if copies := self._unrejected_copies(at, messages, events):
                         run = Run(at, [message for message in messages if offset_of(message) in copies])
-                        self._note_found(words([copies[offset] for offset in counted.among(run)]), COUNTED)
+                        found = [(copies[offset], is_sure) for offset, is_sure in counted.among(run)]
+                        self._note_found(words([event for event, is_sure in found if is_sure]), COUNTED)
+                        unsure = [(event,) for event, is_sure in found if not is_sure]
+                        self._database.executemany("INSERT OR IGNORE INTO unsure VALUES (?)", unsure)
         self.gaps += sorted(counted.gaps)
-        if counted.has_inferred:
-            self.remarks.append(
-                f"{pipeline.dropped_topic} no longer tells which copies count, so an event is taken to count if it "
-                "has a valid record without a reject"
-            )
 
     def _unrejected_copies(
         self, at: TopicPartition, messages: Sequence[Message], events: Sequence[bytes | None]
@@ -184,21 +221,10 @@ class Duplicates:
         pipeline = self._pipeline
         with closing(KafkaLog(pipeline.kafka)) as log:
             ranges = since(log, kept, self._since_ms)
-            cut = {partition for _, partition in trimmed(kept) - moved(kept, ranges)}
-            is_sparse = topic == pipeline.topics.replay  # its first record tells little
-            if is_sparse and deleted_from(pipeline, log, kept, Journal(), self._history).until < self._since_ms:
-                cut.clear()
-        first_ms: dict[int, int] = {}
-        for messages in read_messages(pipeline.kafka, ranges, on_progress):
-            first_ms.setdefault(partition_of(messages[0]), messages[0].timestamp()[1])
-            yield messages
-        if cut:
-            since_ms = max(first_ms.get(partition, 0) for partition in cut)
-            is_known = cut <= first_ms.keys() and times.is_time(since_ms)
-            which = f"its records before about {times.to_rfc3339(since_ms)}" if is_known else "its older records"
-            job = pipeline.reading_job.short_name
-            remembered = f"; {job} still drops a copy if source.remember has kept its id"
-            self.gaps.append(f"{topic} no longer has {which}{remembered if self._pipeline.source.remember else ''}")
+        yield from read_messages(pipeline.kafka, ranges, on_progress)
+        # Asked afterwards, since Kafka may delete while this reads.
+        kept_now = committed_ranges(pipeline, topic)
+        self._deleted_until_ms[topic] = deleted_until_ms(pipeline, topic, kept_now, self._history)
 
     def _settled_ranges(self) -> Ranges:
         """Return the committed ranges of the clean topic, once ingest has committed what it has written so far."""

@@ -68,6 +68,12 @@ class Selection:
     reasons: Collection[str] = ()
     aggregates: Sequence[Aggregate] | None = None
 
+    @classmethod
+    def of(cls, between: tuple[int, int] | None, reasons: Collection[str]) -> Selection:
+        """Select a range of time, or all time."""
+        begin, end = between or (0, MAX_EVENT_TIME_MS)
+        return cls(begin, end, reasons)
+
     @property
     def is_of_any_time(self) -> bool:
         """Whether a reject's time does not matter."""
@@ -259,7 +265,8 @@ class OpenItems:
             return
 
         def is_open(reject: Reject) -> bool:
-            return _is_open(database, reject)
+            # A record that has exhausted a worker would exhaust this process, too.
+            return reject.reason != reasons.OUT_OF_MEMORY and _is_open(database, reject)
 
         def may_have_copies(reject: Reject) -> bool:
             return self._replays.goes_to_replay_topic(reject) and is_open(reject)

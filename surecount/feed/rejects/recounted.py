@@ -37,8 +37,8 @@ class Held:
 class Recounted:
     """What a recount has read, and how it has counted it. ``searched`` are the ranges that hold copies of rejects.
 
-    ``gap`` says why some copies cannot be found any more. It is empty if all can. It is likely to end at the Kafka
-    timestamp ``likely_ms``, and certain to end by ``certain_ms``.
+    ``gap`` says why some copies cannot be found any more. It is empty if all can. It ends by the Kafka
+    timestamp ``certain_ms``.
     """
 
     def __init__(self, pipeline: Pipeline, journal: Journal, recount: Recount, held: Held) -> None:
@@ -51,20 +51,19 @@ class Recounted:
         self._others = {name for name, was in cut.topic_ids.items() if held.ids.get(name, was) != was}
         self.searched: dict[TopicPartition, tuple[int, int]] = {}
         self.gap = ""
-        self.likely_ms = self.certain_ms = NEVER
+        self.certain_ms = NEVER
         # Without event ids, only a relay makes copies.
         topics = {topic for topic, _ in self._read if pipeline.source.id_fields or topic in pipeline.copies}
         for at, (begin, end) in self._read.items():
             low, high = held.ranges.get(at, (end, end))
             if begin < end and at[0] in self._others:
                 self.gap = f"{at[0]} is another topic than the one that {recount.id} has read"
-                self.likely_ms = self.certain_ms = FOREVER
+                self.certain_ms = FOREVER
             elif begin < end and at[0] in topics:
                 self.searched[at] = (max(begin, low), min(end, high))
                 if (low > begin or high < end) and not (pipeline.is_inline and at[0] == pipeline.topics.replay):
                     self.gap = f"Kafka has deleted records of {at[0]} that {recount.id} has read"
-                    likely_ms, certain_ms = _UNLIMITED if high < end else held.deleted_until.get(at, _UNLIMITED)
-                    self.likely_ms = max(self.likely_ms, likely_ms)
+                    _, certain_ms = _UNLIMITED if high < end else held.deleted_until.get(at, _UNLIMITED)
                     self.certain_ms = max(self.certain_ms, certain_ms)
 
     def has_searched(self, at: TopicPartition, offset: int) -> bool:
@@ -93,10 +92,10 @@ class Recounted:
         """Where each record counts by the recount's configuration, in its range or not."""
         return self._windows.of(records, [*map(stated_ms, records)])
 
-    def may_hide(self, record: Reject, windows: Sequence[Counted], reach_ms: int, until_ms: int) -> bool:
-        """Whether a gap up to ``until_ms`` may have a copy of a record, which counts in one of its windows."""
+    def may_hide(self, record: Reject, windows: Sequence[Counted], reach_ms: int) -> bool:
+        """Whether the gap may have a copy of a record, which counts in one of its windows."""
         earliest_ms = min([stated_ms(record), *(window.time_ms for window in windows)]) - reach_ms
-        return bool(self.gap) and earliest_ms <= until_ms and any(map(self.is_newest, windows))
+        return bool(self.gap) and earliest_ms <= self.certain_ms and any(map(self.is_newest, windows))
 
     def is_newest(self, window: Counted) -> bool:
         """Whether the totals of a window are those of this recount."""

@@ -1,16 +1,15 @@
 """Replay rejects: send them to the jobs that rejected them, each exactly once.
 
 Each reason has a consumer group, which commits offsets of the rejects topic in the same transactions that send the
-records. So an interrupted replay can continue, and other reasons can be replayed later. Rejects whose events already
-count are left out (:mod:`surecount.feed.rejects.duplicates`), and so are void and recounted ones
-(:mod:`surecount.feed.rejects.amended`).
+records. So an interrupted replay can continue, and other reasons can be replayed later. Which rejects are sent is
+decided before the first write (:mod:`surecount.feed.rejects.replay_plan`).
 """
 
 from __future__ import annotations
 
 import json
 from collections import Counter
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from typing import Any
@@ -20,22 +19,35 @@ from confluent_kafka import TopicPartition as ClientPartition
 
 from surecount._util import clock
 from surecount._util.versions import version_of
-from surecount._util.wording import plural
+from surecount._util.wording import agreeing, plural
 from surecount.cluster.kafka import clients, consumer_groups, topics
 from surecount.cluster.kafka.admin import Admin
 from surecount.cluster.kafka.patterns import resolved
 from surecount.cluster.kafka.ranges import Ranges
 from surecount.cluster.kafka.transactional_producer import FENCED, Offsets, Record
 from surecount.errors import SurecountError
-from surecount.feed.rejects.amended import is_recounted, open_amended
-from surecount.feed.rejects.duplicates import EXPLANATIONS, REPEATED, open_duplicates
+from surecount.feed.rejects.amended import is_wholly_recounted
+from surecount.feed.rejects.covered import Coverage
+from surecount.feed.rejects.duplicates import EXPLANATIONS, temporary_database
+from surecount.feed.rejects.open_items import OpenItems, Selection
 from surecount.feed.rejects.raw_topics import RawTopics
-from surecount.feed.rejects.reading import Reject, check_reasons, committed_ranges, no_progress, read
+from surecount.feed.rejects.reading import REASONS, Reject, check_reasons, committed_ranges, no_progress
 from surecount.feed.rejects.replay_evidence import Evidence
-from surecount.feed.rejects.targets import LeftOutError, Targets, check_chosen, check_fits, key_and_header_bytes
+from surecount.feed.rejects.replay_plan import ReplayPlan
+from surecount.feed.rejects.targets import (
+    ONLY_WHEN_NAMED,
+    LeftOutError,
+    Targets,
+    check_chosen,
+    check_fits,
+    key_and_header_bytes,
+)
+from surecount.history.evidence.input.lost_books import check_journal
+from surecount.history.journal.entries import Withhold, encode
 from surecount.history.journal.generations import check_current
 from surecount.history.journal.log import Journal
 from surecount.history.journal.reading import read_decided, read_journal
+from surecount.history.journal.topics import ensure
 from surecount.history.journal.writing import Transaction
 from surecount.history.log import OnProgress
 from surecount.history.versions import History
@@ -55,18 +67,34 @@ _BATCH_BYTES = 16 << 10
 class Summary:
     """The number of replayed rejects by reason and topic, and of others by reason and explanation.
 
-    ``warnings`` say why an event may count twice or not at all, and which recounts are still needed.
+    ``withheld`` are the open rejects that no replay sends, by reason, since they could not be checked. ``warnings`` say
+    why, and ``recounts`` name the commands that count some of them.
     """
 
     dry_run: bool = False
     replayed: Counter[tuple[str, str]] = field(default_factory=Counter)
     left_out: Counter[tuple[str, str]] = field(default_factory=Counter)
     warnings: list[str] = field(default_factory=list)
+    withheld: Counter[str] = field(default_factory=Counter)
+    recounts: list[str] = field(default_factory=list)
+
+    def check_whole(self) -> None:
+        """Raise SurecountError if rejects are withheld."""
+        if not (number := self.withheld.total()):
+            return
+        reasons = "".join(f" --reason {reason}" for reason in sorted(self.withheld))
+        dismiss = f"write them off with `surecount rejects dismiss PIPELINE --note TEXT{reasons} --from TIME --to TIME`"
+        raise SurecountError(
+            f"{plural(number, 'rejects')} cannot be replayed, and {agreeing(number, 'are')} still open: "
+            + "; ".join(self.warnings),
+            "; or ".join([*self.recounts, dismiss]),
+            exit_code=1,
+        )
 
     @property
     def duplicates(self) -> int:
         """The number of rejects that were left out because their events already count."""
-        return sum(n for (_, why), n in self.left_out.items() if why in EXPLANATIONS or is_recounted(why))
+        return sum(n for (_, why), n in self.left_out.items() if why in EXPLANATIONS or is_wholly_recounted(why))
 
     def to_dict(self) -> dict[str, Any]:
         """Convert to the JSON object of ``--json``."""
@@ -75,6 +103,7 @@ class Summary:
             "replayed": [{"reason": r, "topic": topic, "count": n} for (r, topic), n in sorted(self.replayed.items())],
             "left_out": [{"reason": r, "why": why, "count": n} for (r, why), n in sorted(self.left_out.items())],
             "duplicates": self.duplicates,
+            "withheld": self.withheld.total(),
             "warnings": self.warnings,
         }
 
@@ -102,7 +131,8 @@ def replay(
 
     With ingest, this reads the clean topic from the oldest of their events on, and leaves out the events that it has.
     With inline deduplication it reads the raw topics, and ``history`` tells by which rules their records have counted.
-    It also leaves out void events, and those that a recount has counted.
+    It also leaves out void events, those that a recount has counted, and dismissed rejects. What it cannot check, it
+    withholds for good; see :meth:`Summary.check_whole`.
 
     ``named`` are the reasons to replay; by default all except those of ``ONLY_WHEN_NAMED``. ``forgotten`` ("skip" or
     "send") is what to do if Kafka no longer knows whether a reject was replayed; None is an error then. Raise
@@ -133,11 +163,14 @@ def replay(
             check_fits(record, described[record.topic], codec)
             return record
 
-        def rejects() -> Iterator[Reject]:
-            return read(pipeline.kafka, ranges, on_progress)
-
-        for chunk in _searched_chunks(pipeline, journal, rejects, record_of, summary, on_progress, history):
-            chunk.send(transaction, positions, summary)
+        with temporary_database() as database:
+            plan = ReplayPlan(pipeline, journal, ranges, record_of, database, on_progress)
+            plan.decide(history)
+            _withhold(pipeline, journal, plan, transaction, summary)
+            if plan.has_earlier:
+                _add_earlier_withheld(pipeline, journal, named, history, summary)
+            for chunk in _chunks(plan, record_of, summary):
+                chunk.send(transaction, positions, summary)
     except SurecountError as error:
         raise SurecountError(
             f"{error.message}\nat least {plural(summary.replayed.total(), 'rejects were')} replayed before that",
@@ -147,58 +180,51 @@ def replay(
     return summary
 
 
-def _searched_chunks(
-    pipeline: Pipeline,
-    journal: Journal,
-    rejects: Callable[[], Iterable[Reject]],
-    record_of: Callable[[Reject], Record],
-    summary: Summary,
-    on_progress: OnProgress,
-    history: History | None = None,
-) -> Iterator[_Chunk]:
-    """Search for the rejects that must not count, and yield chunks of the others. Adds the warnings at the end."""
-
-    def target(reject: Reject) -> str | None:
-        with suppress(LeftOutError):
-            return record_of(reject).topic
-        return None
-
-    with open_duplicates(pipeline, history) as duplicates, open_amended(resolved(pipeline), journal) as amended:
-        if pipeline.deduplicates:
-            duplicates.search(rejects(), lambda reject: target(reject) == pipeline.topics.replay, on_progress)
-        amended.search(rejects(), lambda reject: target(reject) is not None, on_progress)
-
-        def explain(reject: Reject) -> str | None:
-            why = duplicates.explain(reject)
-            return amended.explain(reject, is_counted=why not in (None, REPEATED)) or why
-
-        yield from _chunks(rejects(), record_of, explain, summary)
-        targets = {topic for _, topic in summary.replayed}
-        gaps = [*(duplicates.gaps if pipeline.topics.replay in targets else ()), *(amended.gaps if targets else ())]
-        summary.warnings = [*(f"replayed events may count twice: {gap}" for gap in gaps), *amended.needed_recounts()]
-        summary.warnings += [*amended.doubts(), *duplicates.remarks]
+def _withhold(
+    pipeline: Pipeline, journal: Journal, plan: ReplayPlan, transaction: Transaction | None, summary: Summary
+) -> None:
+    """Commit the entry for what the plan withholds, before any offset moves past these rejects."""
+    if not plan.withheld.counts:
+        return
+    summary.withheld.update(plan.withheld.counts)
+    summary.warnings += sorted(plan.whys)
+    summary.recounts += plan.recounts
+    if transaction is None:
+        return
+    check_journal(pipeline, journal)
+    entry = plan.withheld.entry(Withhold, journal, "; ".join(sorted(plan.whys)))
+    topic = pipeline.journal_topics.journal
+    ensure(pipeline, [topic])
+    with _as_surecount_error(transaction):
+        transaction.commit([Record(topic, encode(entry), entry.id.encode(), partition=0)], [])
 
 
-def _chunks(
-    rejects: Iterable[Reject],
-    record_of: Callable[[Reject], Record],
-    explain_duplicate: Callable[[Reject], str | None],
-    summary: Summary,
-) -> Iterator[_Chunk]:
+def _add_earlier_withheld(
+    pipeline: Pipeline, journal: Journal, named: Collection[str], history: History | None, summary: Summary
+) -> None:
+    """Count the chosen rejects that earlier replays have withheld, and that are still open."""
+    withheld = Coverage(pipeline, journal, Withhold)
+    chosen = Selection(reasons=named or REASONS - ONLY_WHEN_NAMED.keys())
+    for item in OpenItems(pipeline, journal, history).of(chosen):
+        if item.is_open and (entry := withheld.entry_of(item.reject, item.times)):
+            summary.withheld[item.reject.reason] += 1
+            if entry.note not in summary.warnings:
+                summary.warnings.append(entry.note)
+
+
+def _chunks(plan: ReplayPlan, record_of: Callable[[Reject], Record], summary: Summary) -> Iterator[_Chunk]:
     """Group the rejects to replay into chunks, and count the others in ``summary``."""
     chunk = _Chunk()
-    for reject in rejects:
-        try:
-            record = record_of(reject)
-        except LeftOutError as left_out:
-            summary.left_out[reject.reason, str(left_out)] += 1
+    for reject in plan.rejects():
+        if left_out := plan.left_out(reject):
+            summary.left_out[reject.reason, left_out.why] += 1
+            if left_out.is_final:
+                chunk.skip(reject)
             continue
-        if why := explain_duplicate(reject):
-            summary.left_out[reject.reason, why] += 1
-            # For good: a later replay might not find its event any more.
-            chunk.skip(reject)
-        else:
-            chunk.add(reject, record)
+        try:
+            chunk.add(reject, record_of(reject))
+        except LeftOutError as error:
+            summary.left_out[reject.reason, str(error)] += 1
         if chunk.is_full:
             yield chunk
             chunk = _Chunk()

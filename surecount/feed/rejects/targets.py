@@ -24,7 +24,7 @@ from surecount.model.headers import (
 from surecount.model.registry.schemas import RAW_TOPIC_HEADER
 
 ONLY_WHEN_NAMED = {
-    reasons.BEYOND_HORIZON: "needs --reason: counts twice if Kafka has deleted its first record",
+    reasons.BEYOND_HORIZON: "needs --reason: may be a copy of an old event",
     reasons.TOMBSTONE: "needs --reason: has no value to correct",
     reasons.KAFKA_TIMESTAMP: "needs --reason: would get the time of the replay as event time",
 }

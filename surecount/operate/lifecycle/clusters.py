@@ -90,17 +90,19 @@ def briefly(ask: Callable[[], None]) -> None:
 def with_counted_past(
     pipeline: Pipeline, directory: Path, flink: str | None, on_note: Callable[[str], object] = lambda _: None
 ) -> tuple[Pipeline, History]:
-    """Read the run ledger if the search for the events of rejects needs it: with inline deduplication.
+    """Read the run ledger if the search for the events of rejects needs it: with deduplication.
 
     The pipeline then has its retired topics, which may have the first record of an event. If that fails, say so.
     """
-    if not pipeline.is_inline:
+    if not pipeline.deduplicates:
         return pipeline, {}
-    pipeline = with_past(pipeline, directory, flink, on_note)
+    if pipeline.is_inline:
+        pipeline = with_past(pipeline, directory, flink, on_note)
     try:
         return pipeline, history(pipeline, Flink(flink_url(directory, flink)))
     except SurecountError as error:
-        on_note(f"the run ledger cannot be read, so copies are validated by the present rules: {error.message}")
+        if pipeline.is_inline:
+            on_note(f"the run ledger cannot be read, so copies are validated by the present rules: {error.message}")
         return pipeline, {}
 
 

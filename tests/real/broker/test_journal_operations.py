@@ -132,7 +132,7 @@ def test_a_replay_names_the_missing_right_on_its_group(stack: Stack, tmp_path: P
         replay(shop.user)
 
 
-def test_a_replay_leaves_out_what_the_journal_has_and_warns_if_it_is_hidden(stack: Stack, tmp_path: Path) -> None:
+def test_a_replay_leaves_out_what_the_journal_has_and_refuses_if_it_is_hidden(stack: Stack, tmp_path: Path) -> None:
     shop = Shop(stack, tmp_path, "replayed")
     names = shop.user.topics
     shop.send("replayed.in", "counted", "void", "counted", "new")
@@ -144,9 +144,8 @@ def test_a_replay_leaves_out_what_the_journal_has_and_warns_if_it_is_hidden(stac
     # The rights of the first release.
     shop.allow("jobs", "operator", journal=False)
     assert lacking(shop.user) == ()
-    hidden = replay(shop.user, ["beyond_horizon"], dry_run=True)
-    assert hidden.replayed.total() == 3
-    assert "this user may not read replayed.journal" in hidden.warnings[0]
+    with pytest.raises(SurecountError, match=r"this user may not read replayed\.journal"):
+        replay(shop.user, ["beyond_horizon"], dry_run=True)
     assert replay(shop.user, ["empty"]).warnings == []
     listed = json.loads(invoke("topics", shop.file, "--json"))
     assert {topic["state"] for topic in listed if topic["role"] in ("journal", "periods", "recounts")} == {"unknown"}

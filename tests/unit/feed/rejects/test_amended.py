@@ -9,7 +9,7 @@ import pytest
 
 from surecount.errors import SurecountError
 from surecount.feed.rejects import amended, origins
-from surecount.feed.rejects.amended import is_recounted, open_amended
+from surecount.feed.rejects.amended import is_wholly_recounted, open_amended
 from surecount.feed.rejects.reading import no_progress
 from surecount.feed.rejects.recounted import Held
 from surecount.history.journal.entries import Cut, Origin, Recount, Span, Void
@@ -80,13 +80,13 @@ def sent(kafka, *values):
 def search(of, entries, rejects):
     with open_amended(of, Journal(tuple(entries))) as searched:
         searched.search(rejects, lambda _: True, no_progress)
-        return [*map(searched.explain, rejects)], searched.needed_recounts() + searched.doubts()
+        return [*map(searched.explain, rejects)], searched.needed_recounts()
 
 
 def test_a_recounted_event_is_left_out_with_its_later_copies(kafka):
     found = sent(kafka, event("in"), event("outside", T0 - 1), b"junk", event("in"), event("new"), event("in", T0 - 1))
     assert search(pipeline(), [recount(pipeline(), 3)], found) == ([COUNTED, None, None, COUNTED, None, COUNTED], [])
-    assert is_recounted(COUNTED)
+    assert is_wholly_recounted(COUNTED)
 
 
 def test_the_recounts_own_configuration_and_range_decide(kafka):
@@ -128,18 +128,17 @@ def test_what_cannot_be_told_any_more_is_left_out(kafka):
     kafka.begin, kafka.id = 0, "2"
     other = f"{may}raw is another topic than the one that recount-1 has read"
     assert search(pipeline(), [recount(pipeline(), 1)], found)[0] == [other, other, None]
-    assert not is_recounted(other)
+    assert not is_wholly_recounted(other)
 
 
-def test_deleted_records_matter_only_if_they_can_be_copies_and_then_give_a_warning(kafka):
+def test_deleted_records_matter_only_if_they_can_be_copies(kafka):
     _, near, far = sent(kafka, event("deleted"), event("near"), event("far", T0 + 1))
     source, far = pipeline().source, rejected(far.offset, far.value, timestamp=str(T0 + 1))
     kafka.begin, kafka.until = 1, {("raw", 0): (T0 - source.horizon - source.max_ahead,) * 2}
-    advice = "compare their windows with your own records"
     deleted = "Kafka has deleted records of raw that recount-1 has read"
     assert search(pipeline(), [recount(pipeline(), 1)], [near, far]) == (
         [f"its event may have been recounted, but {deleted}", None],
-        [f"1 of the rejects that were left out may count nowhere: {deleted}; {advice}"],
+        [],
     )
 
 

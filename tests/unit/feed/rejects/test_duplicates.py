@@ -18,6 +18,7 @@ from surecount.feed.rejects.event_ids import EventIds
 from surecount.feed.rejects.reading import Reject, no_progress
 from surecount.history.log import KafkaLog
 from surecount.model.config import parse
+from surecount.model.spec import NEVER
 from tests.support.rejects import reject
 from tests.support.topics_in_memory import T0, MemoryReader, Topics
 
@@ -55,6 +56,7 @@ def kafka(monkeypatch):
     monkeypatch.setattr(
         KafkaLog, "ends", lambda log, of: {at: end + held.uncommitted for at, end in log.stable(of).items()}
     )
+    monkeypatch.setattr(duplicates, "deleted_until_ms", lambda *_: T0 if held.begin else NEVER)
     monkeypatch.setattr(duplicates, "_LONGEST_WAIT_S", 0)
     return held
 
@@ -110,8 +112,6 @@ def test_what_cannot_be_checked_is_named(kafka):
         [
             "this pipeline file finds no event id in 1 of the rejects",
             "an open transaction hides the newest records of shop.clean",
-            "shop.clean no longer has its records before about 2026-09-21T14:14:00Z; "
-            "ingest still drops a copy if source.remember has kept its id",
             "this pipeline file finds no event id in 1 of the records of shop.clean",
         ],
     )

@@ -156,6 +156,7 @@ def test_the_text_of_a_summary() -> None:
         "replayed": [{"reason": "empty", "topic": "raw", "count": 1_200}],
         "left_out": [],
         "duplicates": 0,
+        "withheld": 0,
         "warnings": [],
     }
 
