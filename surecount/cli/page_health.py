@@ -13,11 +13,13 @@ from surecount.audit.count.state import Status, status_of
 from surecount.cluster.flink.rest import Flink
 from surecount.engine.fields import times
 from surecount.errors import SurecountError
+from surecount.feed.rejects.tally import Tally
 from surecount.history.generations import own_folder
 from surecount.model.config import Pipeline
 from surecount.operate.doctor import CHECKS, gather
 from surecount.operate.doctor.facts import Facts, Flow, JobFacts, Split, Unknown
 from surecount.operate.doctor.findings import examine
+from surecount.operate.doctor.open_rejects import WatchedRejects
 
 _EVERY_S = 15.0
 _OUTDATED_S = 90.0
@@ -32,6 +34,7 @@ class Health:
         """``audits`` is the folder with the state of a continuous audit."""
         self._pipeline, self._flink, self._audits = pipeline, flink, audits
         self._last: tuple[float, dict[str, Any]] = (float("-inf"), {})
+        self._rejects = WatchedRejects()
         self._is_wanted = threading.Event()
         threading.Thread(target=self._run, name="view health", daemon=True).start()
 
@@ -50,7 +53,8 @@ class Health:
 
     def _check(self) -> None:
         try:
-            health = summary(gather(self._pipeline, self._flink, {}, costly=False))
+            facts = gather(self._pipeline, self._flink, {}, costly=False)
+            health = summary(facts, self._rejects.tally(facts))
         except SurecountError as error:
             health = {"error": error.message}
         except Exception as error:  # noqa: BLE001  # the next round may work; its text may hold anything
@@ -78,8 +82,8 @@ def audit_verdict(pipeline: Pipeline, folder: Path) -> dict[str, str]:
     return {"state": "ok", "told": told}
 
 
-def summary(facts: Facts) -> dict[str, Any]:
-    """Jobs, pathways, and the checks that are not ok."""
+def summary(facts: Facts, rejects: Tally | None = None) -> dict[str, Any]:
+    """Jobs, pathways, the checks that are not ok, and the open rejects."""
     jobs = facts.jobs
     if isinstance(jobs, Unknown):
         return {"error": jobs.why}
@@ -87,6 +91,7 @@ def summary(facts: Facts) -> dict[str, Any]:
     return {
         "jobs": [_job(name, job, facts.now_ms) for name, job in jobs.items()],
         "pathways": _pathways(facts, jobs),
+        "open_rejects": rejects and {**rejects.to_dict(), "told": str(rejects)},
         "checks": [
             {"id": row.check.id, "state": row.state, "told": "; ".join(finding.seen for finding in row.notable)}
             for row in rows

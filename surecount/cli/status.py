@@ -17,7 +17,8 @@ from surecount.cluster.flink.rest import Flink
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY, Stack
 from surecount.cluster.local.status import StackStatus
 from surecount.errors import UNCHECKED, SurecountError
-from surecount.operate.doctor import health, lost_state
+from surecount.feed.rejects.tally import Tally
+from surecount.operate.doctor import health, lost_state, open_rejects
 from surecount.operate.doctor.ask_kafka import or_unknown
 from surecount.operate.doctor.facts import Broken, Unknown
 from surecount.operate.doctor.findings import ALARMS, alarming, needs_all, unchecked
@@ -27,6 +28,7 @@ from surecount.operate.doctor.hiccups import confirmed
 
 _ENDED = ("FINISHED", "CANCELED", "FAILED")
 _ENDED_LISTED = 3
+_UNKNOWN_REJECTS = {"total": None, "by_reason": {}, "exact": False}
 _STYLES = {"running": "green", "dead": "red", "RUNNING": "green", "FINISHED": "green", "FAILED": "red", "down": "red"}
 
 
@@ -48,6 +50,7 @@ def status(
     topic, a watermark that stands still or is in the future, and a sudden rise of rejects, duplicates or late records.
     A view has a problem if none of its databases is current. A check that cannot look is a problem.
     So are outputs without a run ledger, markers or adjustments without a journal, and a broker that is not in sync.
+    Open rejects are shown, but are no problem.
     With --flink, JobManagers and jobs are checked, but no processes or views.
     """
     if unknown := [code for code in accept or () if code != UNCHECKED]:
@@ -56,15 +59,22 @@ def status(
     found, jobs = _remote(Flink(flink), is_strict) if flink else _local(stack, is_strict)
     views, blind = _views(stack, is_strict) if found.ok and not flink else ([], [])
     lost = _lost_state(stack, flink or found.flink_url, is_strict, is_local=not flink) if found.ok else []
+    rejects = _open_rejects(stack, flink or found.flink_url, is_local=not flink) if found.ok else {}
     checked: list[JobHealth | ViewHealth] = [*jobs, *views]
     problems = [*found.problems, *(problem for one in checked for problem in one.problems), *blind, *lost]
     if as_json:
         shown = {"jobs": [*map(dataclasses.asdict, jobs)], "views": [*map(dataclasses.asdict, views)]}
+        shown["open_rejects"] = [
+            {"pipeline": name, **(tally.to_dict() if tally else _UNKNOWN_REJECTS)} for name, tally in rejects.items()
+        ]
         print_json({**dataclasses.asdict(found), "ok": not problems, "problems": problems, **shown})
     else:
         if problems:
             err.print(complaint(problems), "", sep="\n")
         out.print(view(found, jobs, views, clock.now_ms(), show_all=show_all))
+        for name, tally in rejects.items():
+            if tally is not None and tally.total:
+                out.print(Text(f"{name} has {tally}; `surecount rejects count PIPELINE` shows why", style="yellow"))
     if problems:
         raise typer.Exit(1)
 
@@ -92,6 +102,14 @@ def _lost_state(stack: Stack, url: str | None, is_strict: bool, *, is_local: boo
         if finding.state not in ALARMS:
             print_note(finding.seen)
     return [f"{finding.seen}\n  → {finding.mend}" for finding in findings if finding.state in ALARMS]
+
+
+def _open_rejects(stack: Stack, url: str | None, *, is_local: bool) -> dict[str, Tally | None]:
+    """The open rejects by pipeline. The other checks name what does not answer."""
+    if not url:
+        return {}
+    found = or_unknown(lambda: open_rejects.of_cluster(Flink(url), stack.kafka_as_admin if is_local else None))
+    return {} if isinstance(found, Unknown) else found
 
 
 def _views(stack: Stack, is_strict: bool) -> tuple[list[ViewHealth], list[str]]:

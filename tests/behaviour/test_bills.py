@@ -221,7 +221,7 @@ def test_a_recount_that_adds_a_credit_after_a_deletion_says_that_it_lowers_a_num
 
 @pytest.mark.parametrize("kept_days", [50, -1])
 def test_a_backfill_does_not_hide_from_a_replay_that_a_recounted_event_is_deleted(simulate, kept_days):
-    meter = Meter(simulate, KEPT)
+    meter = Meter(simulate, KEPT, source=FORGETS)
     meter.send(1)
     meter.live_until("2025-02-03")
     meter.send(50, at="2025-01-20", id="old")

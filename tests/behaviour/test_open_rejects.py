@@ -5,11 +5,12 @@ from unittest import mock
 
 import pytest
 
-from surecount.feed.rejects import covered
+from surecount.feed.rejects import covered, tally
 from surecount.feed.rejects.of_period import outstanding
 from surecount.history.journal.reading import read_journal
 from surecount.model import config
 from surecount.model.spec import NEVER
+from surecount.operate.doctor import open_rejects
 from tests.simulation.histories.rules import ms_of
 from tests.simulation.meter import BEHIND_INGEST, FORGETS, JANUARY, Meter
 from tests.simulation.owner import INGEST, INLINE, MODES, Owner
@@ -162,3 +163,41 @@ def test_a_replay_sends_what_the_job_remembers_although_kafka_has_deleted_record
     meter.upgrade("max = 100", "max = 1000")
     assert meter.ask("rejects replay")["replayed"][0]["count"] == 1
     assert states(meter) == [(500, "replayed")]
+
+
+def test_status_and_the_monitor_show_what_is_open(simulate):
+    owner = owner_of(simulate, INLINE)
+    for amount in (101, 102):
+        owner.send(amount, id=f"of {amount}")
+    owner.send(1, id="of 101")
+    found = open_rejects.of_cluster(owner.run.flink, owner.kafka)
+    assert found == {"shop": tally.Tally({"above_maximum": 1})}
+    assert 'surecount_open_rejects{pipeline="shop"} 1.0' in owner.command("monitor", "--once")
+    owner.command(*DISMISS)
+    assert 'surecount_open_rejects{pipeline="shop"} 0.0' in owner.command("monitor", "--once")
+
+
+def test_a_tally_reads_only_so_much_and_says_what_it_has_left(simulate, monkeypatch):
+    owner = owner_of(simulate, INLINE)
+    for amount in range(101, 111):
+        owner.send(amount, id=f"of {amount}")
+    owner.send(1, id="of 110")
+    pipeline = config.load(owner.run.file)
+    journal = read_journal(pipeline)
+    monkeypatch.setattr(tally, "MAX_SEARCHED", 5)
+    assert str(tally.Tallies(pipeline, stays=False).now(journal)) == "at most 10 open rejects"
+
+    # A service searches in the background.
+    with mock.patch.object(tally.threading, "Thread") as thread:
+        tallies = tally.Tallies(pipeline)
+        tallies.now(journal)
+    thread.call_args.kwargs["target"](*thread.call_args.kwargs["args"])
+    owner.world.advance(60_000)
+    with mock.patch.object(tally.threading, "Thread"):
+        assert str(tallies.now(journal)) == "9 open rejects"
+        with mock.patch.object(tally, "OpenItems", side_effect=AssertionError("nothing has changed")):
+            assert tallies.now(journal).total == 9
+
+    monkeypatch.setattr(tally, "MAX_REJECTS", 6)
+    found = tally.Tallies(pipeline, stays=False).now(journal)
+    assert found.has_older and 0 < found.total <= 6

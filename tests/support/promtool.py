@@ -57,10 +57,12 @@ SPOOL_OLDEST, SPOOL_BYTES, SPOOL_LIMIT, SPOOL_LOST, SPOOL_ASIDE = (
 SPOOL_PATHWAY = series("spool_pathway_up", instance="edge", pathway="main")
 
 ENTRIES = series("journal_entries", kind="void")
+OPEN_REJECTS = series("open_rejects")
 BROKEN = series("check_broken", check="watermarks")
 
 HEALTHY = {
     BROKEN: "0x120",
+    OPEN_REJECTS: "0x120",
     **dict.fromkeys((EXPECTED, RUNS, FLINK, WEST, STORE_UP, series("collection_seconds")), "1x120"),
     SPOOL_PATHWAY: "1x120",
     STORE_PENDING: "0x120",

@@ -75,15 +75,20 @@ def generation(facts: Facts) -> Iterator[Finding]:
         yield Finding("ok", f"generation {pipeline.generation} is the current one")
 
 
-def of_cluster(flink: Flink, kafka: Kafka | None) -> list[Finding]:
-    """Check the pipelines whose jobs run, and those with results in ``kafka``. Raises SurecountError."""
+def pipelines_of(flink: Flink, kafka: Kafka | None) -> list[tuple[str, int]]:
+    """Name and generation of the pipelines whose jobs run, and of those with results in ``kafka``."""
     names = (job_name(job.name) for job in flink.jobs() if job.state in RUNNING_STATES)
     wanted = {(name.pipeline, name.generation) for name in names if name}
     if kafka is not None:
         matches = filter(None, map(_RESULTS.fullmatch, Admin(kafka).metadata().topics))
         wanted |= {(match[1], int(match[2] or 1)) for match in matches}
+    return sorted(wanted)
+
+
+def of_cluster(flink: Flink, kafka: Kafka | None) -> list[Finding]:
+    """Check the pipelines whose jobs run, and those with results in ``kafka``. Raises SurecountError."""
     findings = []
-    for name, number in sorted(wanted):
+    for name, number in pipelines_of(flink, kafka):
         found = or_unknown(lambda name=name, number=number: [*_of_pipeline(name, number, flink, kafka)])  # type: ignore[misc]
         findings += [unchecked(Hidden(found.why), name)] if isinstance(found, Unknown) else found
     return findings

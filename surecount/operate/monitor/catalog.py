@@ -88,8 +88,10 @@ AUDIT_BEHIND = Metric(
 )
 AUDIT_VERDICT = Metric("surecount_audit_verdict_timestamp_seconds", "When the continuous audit last judged all windows")
 
+OPEN_REJECTS = Metric("surecount_open_rejects", "Rejects that are in no number, and that nobody has dismissed")
+
 _KIND, _AGGREGATE = ("pipeline", "kind"), ("pipeline", "aggregate")
-JOURNAL_ENTRIES = Metric("surecount_journal_entries", "Entries of the journal by kind: recount, void, close", _KIND)
+JOURNAL_ENTRIES = Metric("surecount_journal_entries", "Entries of the journal by kind, such as recount or close", _KIND)
 JOURNAL_TIME = Metric("surecount_journal_timestamp_seconds", "When the last entry of the journal was written")
 ADJUSTMENTS = Metric("surecount_adjustments", "Adjustments by the kind of their entry: recount, void", _KIND)
 ADJUSTED = Metric(

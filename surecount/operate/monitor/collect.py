@@ -19,6 +19,7 @@ from functools import cached_property
 from surecount.audit.count.state import Status
 from surecount.cluster.flink.run_ledger import Run, begun
 from surecount.engine.decoding import flows
+from surecount.feed.rejects.tally import Tally
 from surecount.model.config import Job
 from surecount.operate.doctor.applications import has_other_cluster
 from surecount.operate.doctor.checks import CHECKS
@@ -53,6 +54,7 @@ class Collected:
     - ``backup_ms``: when the newest backup was taken, 0 without a backup; None if nobody looks for backups.
     - ``audit``: how far the continuous audit is; None if nobody looks for it.
     - ``seconds``: how long the collection took.
+    - ``rejects``: the open rejects; None if they are unknown.
     """
 
     facts: Facts
@@ -62,6 +64,7 @@ class Collected:
     backup_ms: int | None = None
     audit: Status | None = None
     seconds: float = 0
+    rejects: Tally | None = None
 
     @cached_property
     def rows(self) -> list[Row]:
@@ -75,7 +78,7 @@ class Collected:
 def collect(found: Collected) -> Samples:
     """Return all samples of a pipeline. A fact that is unknown has no sample, and its checks are unknown."""
     samples: dict[Metric, dict[tuple[str, ...], float]] = {}
-    for part in (_collection, _audit, _checks, _jobs, _runs, _topics, _transactions, _views, _journal):
+    for part in (_collection, _audit, _checks, _jobs, _runs, _topics, _transactions, _views, _journal, _rejects):
         for metric, labels, value in part(found):
             samples.setdefault(metric, {})[found.facts.pipeline.name, *labels] = float(value)
     return samples
@@ -130,6 +133,11 @@ def _audit(found: Collected) -> _Found:
 
 def _journal(found: Collected) -> _Found:
     return journal.samples(found.facts)
+
+
+def _rejects(found: Collected) -> _Found:
+    if found.rejects is not None:
+        yield catalog.OPEN_REJECTS, (), found.rejects.total
 
 
 def _checks(found: Collected) -> _Found:

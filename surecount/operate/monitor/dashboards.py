@@ -123,6 +123,7 @@ def _pipeline() -> dashboard.Dashboard:
             Panel("Age of the last checkpoint", "s", {"{{job}}": f"time() - {_of_pipeline(catalog.CHECKPOINT_TIME)}"}),
         ],
         "Rejects and corrections": [
+            Panel("Open rejects", "short", {"rejects": _of_pipeline(catalog.OPEN_REJECTS)}),
             Panel(
                 "Rejects by reason (Flink)",
                 "recps",

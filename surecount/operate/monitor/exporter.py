@@ -30,6 +30,7 @@ from surecount.history.generations import current, own_folder
 from surecount.model import config
 from surecount.operate.doctor import gather
 from surecount.operate.doctor.facts import Facts, JournalFacts
+from surecount.operate.doctor.open_rejects import WatchedRejects
 from surecount.operate.monitor.backups import newest_ms
 from surecount.operate.monitor.catalog import COLLECTED, METRICS
 from surecount.operate.monitor.collect import Collected, Samples, away, broken, broken_among, collect, newest_snapshots
@@ -70,6 +71,7 @@ class Watch:
         self._costly_in = self._costly_done = 0
         self._snapshots: dict[str, int] = {}
         self._backup_ms: int | None = None
+        self._rejects = WatchedRejects()
         self._problems: Collection[str] = ()
         self._valid_content: bytes | None = None
         # One attribute, so that readers in other threads see samples and their time together.
@@ -104,8 +106,9 @@ class Watch:
             self._snapshots[job] = max(at_ms, self._snapshots.get(job, 0))
         kept_for = headrooms(facts)
         audit = self._look_for_audit(problems)
+        rejects = self._rejects.tally(facts)
         now = clock.monotonic()
-        found = Collected(facts, self._costly, kept_for, self._snapshots, self._backup_ms, audit, now - began)
+        found = Collected(facts, self._costly, kept_for, self._snapshots, self._backup_ms, audit, now - began, rejects)
         self._last = (now, collect(found))
         blind = broken_among(found.rows)
         self._tell(problems | away(facts) | {name: f"cannot check {name}: {why}" for name, why in blind.items()})

@@ -184,7 +184,7 @@ def test_rejects_are_listed_and_counted(make: Callable[..., Running]) -> None:
         assert done.exit_code == 0
         return done.stdout
 
-    assert output("list") == output("count") == "no rejects\n"
+    assert (output("list"), output("count")) == ("no open rejects\n", "no rejects\n")
     assert output("replay") == "nothing to replay\n"
     fill(run, 30)
     found = [json.loads(line) for line in output("list", "--json", "--limit", "2", "--reason", "empty").splitlines()]
@@ -198,3 +198,6 @@ def test_rejects_are_listed_and_counted(make: Callable[..., Running]) -> None:
     assert (counts["total"], counts["by_reason"]) == (30, {"empty": 10, "not_json": 10, "tombstone": 10})
     assert counts["rejects"][0] == {"reason": "empty", "job": job, "pathway": "web", "count": 10}
     assert json.loads(output("replay", "--dry-run", "--json"))["replayed"][0]["count"] == 10
+    assert "dismiss-1: dismissed 10 rejects" in output("dismiss", "--reason", "empty", "--note", "a test", "--yes")
+    counts = json.loads(output("count", "--json"))
+    assert (counts["open"], counts["settled"]) == (20, 10)

@@ -32,6 +32,7 @@ from surecount.client import Client
 from surecount.cluster.kafka import clients, topics
 from surecount.cluster.local.ports import pick
 from surecount.cluster.local.stack import Stack
+from surecount.feed.rejects.tally import Tally
 from surecount.history.journal.log import Journal
 from surecount.model import config
 from surecount.model.config import Pipeline
@@ -115,7 +116,7 @@ def opened(browser: Browser, pipeline: Pipeline, facts: Facts = healthy.FACTS, *
     """Open the page. It may load nothing from elsewhere, and log no error."""
 
     def health() -> Mapping[str, Any]:
-        return {"health": summary(facts)}
+        return {"health": summary(facts, Tally({"not_json": 1}))}
 
     listener = listen("127.0.0.1", 0)
     with (
@@ -161,7 +162,7 @@ def test_numbers_are_exact_and_corrections_are_shown_as_such(browser: Browser, p
         ]
         [[name, results, corrections, rejected]] = cells(page, "Books")
         assert (name, rejected) == ("per_customer", "2") and int(corrections) > 100 < int(results.replace(",", ""))
-        assert [row[:2] for row in cells(page, "Rejects")] == [["mistyped_field", "1"], ["not_json", "1"]]
+        assert [row[:3] for row in cells(page, "Rejects")] == [["mistyped_field", "1", "0"], ["not_json", "1", "1"]]
         section(page, "Rejects").get_by_text(REJECTS[0].header("detail"), exact=True).click()
         expect(section(page, "Rejects").locator("pre").first).to_have_text(REJECTS[0].value.decode())
         expect(section(page, "Over time")).to_contain_text("Covers the time from 2026-01-31 09:00")

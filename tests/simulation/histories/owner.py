@@ -347,9 +347,14 @@ class Owner:
         reason = ("--reason", "beyond_horizon") if self._random.random() < 0.8 else ()
         arguments = (*reason, "--forgotten", "skip", "--json")
         ends = self._troubled("rejects replay", *arguments)
-        if ends[0].code != 0:
-            ends.append(self._desk.must("rejects replay", *arguments))
-        summaries = [json.loads(done.out) for done in ends if done.code == 0]
+        if not _has_summary(ends[0]):
+            self._stage.settle()
+            ends.append(self._desk.run("rejects replay", *arguments))
+            if not _has_summary(ends[-1]):
+                raise Fault("rejects replay fails", ends[-1])
+        summaries = [json.loads(done.out) for done in ends if _has_summary(done)]
+        if any(summary["withheld"] for summary in summaries) and not self._may_lack_copies():
+            raise Fault("a replay withholds rejects without a cause", summaries)
         if reason:
             has_warned = any(summary["warnings"] for summary in summaries)
             # The job drops most of what is sent in vain, so the totals would not tell.
@@ -361,6 +366,10 @@ class Owner:
             self._model.replay(self._stage.now_ms, has_warned=has_warned)
         self._desk.has_replayed = True
         self._stage.settle()
+
+    def _may_lack_copies(self) -> bool:
+        """Whether Kafka has deleted records, or a recount may have left out an aggregate."""
+        return bool(self._stage.trimmed() or self._model.amended or self._model.warned or self._model.added_ms)
 
     def upgrade(self) -> None:
         rules = self._model.rules
@@ -406,3 +415,8 @@ class Owner:
         if whole := [start for start in starts if start < until and not self._deletions.is_doubted(EVIDENCE, start)]:
             self._recount(min(whole), until)
             self._questions.expect_no_marks(min(whole))
+
+
+def _has_summary(replay: Done) -> bool:
+    """Whether a replay has come to its end. It exits with 1 if it has withheld rejects."""
+    return replay.code == 0 or (replay.code == 1 and bool(replay.out))

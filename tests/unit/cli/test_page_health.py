@@ -10,6 +10,7 @@ from surecount._util import clock
 from surecount.audit.count.state import Status
 from surecount.cli import page_health
 from surecount.cli.page_health import summary
+from surecount.feed.rejects.tally import Tally
 from surecount.operate.doctor.facts import Away, Split
 from tests.support import healthy_pipeline as healthy
 
@@ -49,10 +50,12 @@ def test_an_absent_flink_is_reported() -> None:
 def test_an_old_answer_is_not_shown_and_broken_checks_are_no_health(monkeypatch):
     answers = [healthy.FACTS]
     monkeypatch.setattr(page_health, "gather", lambda *_, **__: answers.pop())
+    monkeypatch.setattr(page_health.WatchedRejects, "tally", lambda *_: Tally({"empty": 2}))
     monkeypatch.setattr(page_health.Health, "_run", lambda _: None)  # the test runs each round itself
     health = page_health.Health(healthy.FACTS.pipeline, None)
     health._check()
     assert health()["health"]["checks"] == []
+    assert health()["health"]["open_rejects"]["told"] == "2 open rejects"
     with monkeypatch.context() as later:
         later.setattr(page_health, "_OUTDATED_S", 0)
         assert health() == {"health": {"error": "The checks are running."}}

@@ -133,11 +133,13 @@ function showBooks(about) {
   show("books", ["aggregate", "#results", "#corrections", ...(hasVoids ? ["#voided"] : []), "#rejected"], about.aggregates.map(({ name }) =>
     ({ cells: [name, of("results", name), of("corrections", name), ...(hasVoids ? [voided(name)] : []), rejected] })));
   find("books-adjusted").hidden = !books.some((row) => row.adjusted || row.voided);
-  show("rejects", ["reason", "#records", "newest"], rejects.map((row) => {
+  const open = about.health?.open_rejects;
+  find("open-rejects").textContent = !rejects.length ? "" : open ? `In no number: ${open.told}.` : "It is not known how many are open.";
+  show("rejects", ["reason", "#records", "#open", "newest"], rejects.map((row) => {
     const samples = element("details", {}, element("summary", { textContent: visible(row.samples[0]?.detail || "sample") }),
       ...row.samples.slice(0, 3).map(sampleOf));
     samples.dataset.id = row.name;
-    return { cells: [row.name, row.records, { node: samples, text: JSON.stringify([row.samples, shownZone()]) }] };
+    return { cells: [row.name, row.records, open ? open.by_reason[row.name] ?? 0 : "", { node: samples, text: JSON.stringify([row.samples, shownZone()]) }] };
   }), "No rejects");
 }
 

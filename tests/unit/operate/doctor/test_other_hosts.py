@@ -43,6 +43,7 @@ def test_each_jobmanager_has_to_be_in_service(monkeypatch, code):
     monkeypatch.setattr(rest, "_request", lambda _, url, *__, **___: answers[url])
     monkeypatch.setattr(health, "of_jobs", lambda _, **__: [health.JobHealth("a", "shop.aggregate", "RUNNING", 0)])
     monkeypatch.setattr(lost_state, "of_cluster", lambda *_: [])
+    monkeypatch.setattr("surecount.operate.doctor.open_rejects.of_cluster", lambda *_: {})
     problems = [f"the JobManager at {SECOND} is not in service: 503 Busy"] * (code == 503)
     arguments = ("status", "--flink", f"{FIRST},{SECOND}")
     assert json.loads(invoke(*arguments, "--json", expect=len(problems)))["problems"] == problems

@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from surecount.audit.count.state import Status
+from surecount.feed.rejects.tally import Tally
 from surecount.operate.doctor.checks import CHECKS
 from surecount.operate.doctor.facts import Away, Broken, Flow, Offsets, PartitionState, Unknown
 from surecount.operate.monitor import catalog
@@ -58,6 +59,7 @@ def test_the_samples_of_a_healthy_pipeline() -> None:
         backup_ms=NOW - 60_000,
         audit=Status(windows=9, differences=1, unjudged=5, behind=2, verdict_ms=NOW - 7_000, filtered=3),
         seconds=1.5,
+        rejects=Tally({"empty": 2, "not_json": 1}),
     )
     now, names = NOW / 1000, KAFKA.topics
     # Spools serve their own.
@@ -65,7 +67,10 @@ def test_the_samples_of_a_healthy_pipeline() -> None:
     assert found == {
         "surecount_check_state": {(check.id,): 0 for check in CHECKS},
         "surecount_check_broken": {(check.id,): 0 for check in CHECKS},
-        "surecount_journal_entries": {("recount",): 0, ("void",): 0, ("close",): 0, ("rebuild",): 0},
+        "surecount_journal_entries": {
+            (kind,): 0 for kind in ("recount", "void", "close", "rebuild", "dismiss", "withhold")
+        },
+        "surecount_open_rejects": {(): 3},
         "surecount_adjustments": {("recount",): 0, ("void",): 0},
         **{f"surecount_{name}": {(): 0} for name in ("journal_timestamp_seconds", "voided_records", "closed_periods")},
         **{f"surecount_{name}": {("a",): 0} for name in ("adjusted_records", "unsettled_windows", "left_open_windows")},
