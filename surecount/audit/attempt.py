@@ -21,6 +21,7 @@ from surecount.audit.count.whole import WholeCount
 from surecount.audit.count.with_journal import with_journal
 from surecount.audit.proofs.adjustments.log import Log
 from surecount.audit.proofs.copies.earlier import IdReach
+from surecount.audit.proofs.inline.replayed_copies import without_replayed_copies
 from surecount.audit.proofs.spools import audit_spools
 from surecount.audit.proofs.upstream import Upstream
 from surecount.audit.proofs.view.tables import Open, TableAudit
@@ -31,6 +32,7 @@ from surecount.audit.tasks.planner import Planner, is_worth_tasks
 from surecount.audit.tasks.scratch import scratch_store
 from surecount.audit.tasks.work import Runner
 from surecount.cluster.kafka.partition import TopicPartition
+from surecount.cluster.kafka.ranges import Ranges
 from surecount.cluster.kafka.reader import DeletedError, NoAnswerError
 from surecount.cluster.kafka.refusals import NoBrokerError
 from surecount.errors import DeniedError, SurecountError
@@ -83,6 +85,8 @@ class Attempt:
         self._scratch: Subtotals | None = None
         """Where tasks write, if there are no subtotals."""
         self._opened = ExitStack()
+        self._sources: Ranges = {}
+        """Those of the newest cut."""
         self._begins: dict[TopicPartition, int] = {}
         """The first offset that Kafka still has of each partition that a job reads."""
 
@@ -124,6 +128,8 @@ class Attempt:
             reports.append(self._unchecked(f"running totals are not checked: {error.message}"))
         with self._opened:
             aggregate = self._prove_aggregate(running_topic)
+        if pipeline.is_inline and self._scope is None:
+            aggregate = without_replayed_copies(pipeline, self._sources, aggregate)
         if self._subtotals is not None and aggregate.balanced:
             upkeep.tidy(self._subtotals, self._begins)
 
@@ -234,6 +240,7 @@ class Attempt:
         """A cut of one job, without the offsets that cannot concern the scope."""
         question = self._question
         cut = question.waiting.find_cut(stage, bounded=question.bounded, timeout_s=question.timeout_s)
+        self._sources = cut.sources
         for topic_partition, (begin, _) in cut.sources.items():
             self._begins[topic_partition] = begin
         if self._scope is not None:

@@ -89,7 +89,8 @@ def test_the_copy_that_has_counted_wins_a_recount_although_others_are_older(mete
 
     assert [one["sum"] for one in meter.ask(*RECOUNT)["differences"]] == [{"amount": 2_000}]
     assert {amount for amount, account in accounts(run).items() if account == "correction"} == {1, 20, 100, 2_000}
-    assert meter.ask(*TOO_OLD)["replayed"] == []
+    replay = meter.ask(*TOO_OLD, expect=1)  # the month is open, so the recount has put d only into its day
+    assert (replay["replayed"], replay["withheld"]) == ([], 2)
     assert meter.ask("audit")["balanced"]
 
     lose_the_list(meter)
@@ -147,7 +148,7 @@ def test_answers_say_that_the_list_is_deleted(meter, has_later_records):
     assert "a would stay in the numbers" in meter.refusal(*void)
     voided = meter.run.attempt(*void, "--accept", "records_gone")
     assert (voided.json()["entries"][0]["taken"], "shop.dropped" in voided.err) == ([], True)
-    assert "shop.dropped" in meter.ask(*TOO_OLD, "--dry-run")["warnings"][0]
+    assert meter.ask(*TOO_OLD, "--dry-run")["duplicates"] == 1  # a valid record of it has no reject
     assert meter.close("--accept", "beyond_horizon", "--accept", "unaudited")["audit"]["unproven"]
 
 

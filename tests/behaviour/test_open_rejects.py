@@ -1,10 +1,12 @@
 """A reject is open until it is replayed, recounted or dismissed, or its event counts or is void."""
 
 import json
+import re
 from unittest import mock
 
 import pytest
 
+from surecount.cluster.kafka import topics
 from surecount.feed.rejects import covered, tally
 from surecount.feed.rejects.of_period import outstanding
 from surecount.history.journal.reading import read_journal
@@ -201,3 +203,35 @@ def test_a_tally_reads_only_so_much_and_says_what_it_has_left(simulate, monkeypa
     monkeypatch.setattr(tally, "MAX_REJECTS", 6)
     found = tally.Tallies(pipeline, stays=False).now(journal)
     assert found.has_older and 0 < found.total <= 6
+
+
+def test_after_a_rebuild_the_books_have_only_the_duplicates_that_were_sent(simulate):
+    owner = owner_of(simulate, INLINE)
+    for amount in range(101, 105):
+        owner.send(amount)
+    for _ in range(2):
+        owner.send(1, id="twice")
+    owner.upgrade("max = 100", "max = 1000")
+    owner.command("rejects replay")
+    assert owner.cluster.settle()
+    owner.rebuild()
+    report = owner.ask("audit")
+    assert [(books["records_in"], books["duplicates"]) for books in report["books"]] == [(6, 1)] * 2
+    assert (report["ingest"]["raw_in"], report["ingest"]["duplicates"]) == (6, 1)
+
+
+def test_a_replay_withholds_an_event_if_the_list_of_its_copies_is_lost_and_a_recount_settles_it(simulate):
+    owner = Owner(simulate, f"{INLINE}\n{FORGETS}", has_past=False, more="[state]\nbuckets = 1\n")
+    owner.send("junk")
+    owner.send(7, id="twice")
+    for date in ("2025-02-03", "2025-02-04"):
+        owner.skip_to(date)
+    for topic in ("shop.dropped", "shop.rejects"):
+        for (_, partition), (_, end) in topics.offsets(owner.kafka, [topic]).items():
+            owner.world.kafka.log(topic, partition).delete_before(end)
+    owner.send(7, id="twice", at="2025-01-01")
+
+    advised = re.findall(r"`surecount (recount) PIPELINE ([^`]+)`", owner.refusal(*TOO_OLD))
+    assert len(advised) == 2
+    owner.command("recount", *JANUARY, "--reason", "a test", "--yes")
+    assert owner.ask(*TOO_OLD)["withheld"] == 0

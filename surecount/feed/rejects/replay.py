@@ -87,7 +87,7 @@ class Summary:
         raise SurecountError(
             f"{plural(number, 'rejects')} cannot be replayed, and {agreeing(number, 'are')} still open: "
             + "; ".join(self.warnings),
-            "; or ".join([*self.recounts, dismiss]),
+            f"{'; '.join(self.recounts)}; or {dismiss}" if self.recounts else dismiss,
             exit_code=1,
         )
 
