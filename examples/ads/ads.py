@@ -1,6 +1,6 @@
 """Yahoo's streaming benchmark: count the views of each campaign's ads, in windows of 10 seconds.
 
-surecount run ads.py events.jsonl
+surecount run ads.py events.jsonl --accept open_rejects
 """
 
 from pathlib import Path

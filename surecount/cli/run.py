@@ -47,6 +47,8 @@ from surecount.operate.lifecycle.submit import submit
 
 Results = dict[str, list[dict[str, Any]]]
 
+OPEN_REJECTS = "open_rejects"
+
 
 @with_reading
 def run(
@@ -69,7 +71,7 @@ def run(
     """Count files on a temporary stack, audit, and print the results.
 
     The results include corrections. The pipeline's own Kafka and view are not touched, and nothing is left behind. The
-    exit code is 1 if the books do not balance, or if most records are rejected.
+    exit code is 1 if the books do not balance, or if records are rejected. --accept open_rejects allows a minority.
     """
     if as_json and as_csv:
         raise SurecountError("--json and --csv: two formats", "choose one")
@@ -77,7 +79,7 @@ def run(
         raise SurecountError("a file is named twice, and would be counted twice", "name each file once")
     if reading.skip_lines and len(inputs) > 1:
         raise SurecountError("--skip-lines names the lines of one file", "join the files, or count each alone")
-    check_accepted(accept or ())
+    check_accepted({*(accept or ())} - {OPEN_REJECTS})
     loaded, writing = schemas.chosen(config.load(pipeline), schema, subject, message)
     check_decode(pipeline, loaded)
     given = [None if file == Path("-") else file for file in inputs]
@@ -99,7 +101,7 @@ def run(
         print_results(loaded, results, as_csv=as_csv)
     for note in notes_of([row for rows in results.values() for row in rows]):
         print_note(note)
-    _conclude(report, rejects)
+    _conclude(report, rejects, allows_rejects=OPEN_REJECTS in (accept or ()))
 
 
 def _done(text: str) -> None:
@@ -193,7 +195,7 @@ def left_out(report: Report) -> Iterator[str]:
             yield f"{plural(lacking, 'records are', of=total)} not in the numbers of {books.aggregate}: {why}"
 
 
-def _conclude(report: Report, rejects: rejected.Rejected) -> None:
+def _conclude(report: Report, rejects: rejected.Rejected, *, allows_rejects: bool) -> None:
     """Print rejects and the verdict on standard error, and exit with 1 if the results are not to be used."""
     if rejects.count:
         err.print(str(rejects), style="yellow", soft_wrap=True)
@@ -204,3 +206,9 @@ def _conclude(report: Report, rejects: rejected.Rejected) -> None:
         err.print(line, style="yellow", soft_wrap=True)
     if not report.balanced or rejects.are_most:
         raise typer.Exit(1)
+    if rejects.count and not allows_rejects:
+        raise SurecountError(
+            f"the numbers lack {plural(rejects.count, 'rejected records')}",
+            f"correct the input or the pipeline file, or give `--accept {OPEN_REJECTS}`",
+            exit_code=1,
+        )

@@ -51,7 +51,7 @@ def shop(scenario: Scenario, stack: Stack, tmp_path: Path) -> Iterator[Running]:
     keep_forever(run.pipeline)
     topics.ensure_outputs(run.pipeline)
     kept = {file.stem for file in (scenario.folder / "topics").iterdir()}
-    restore_records(run, scenario, sorted(kept - {*run.pipeline.journal_topics}))
+    restore_records(run, scenario, sorted(kept - {*run.pipeline.journal_topics, run.pipeline.sent_files_topic}))
     yield run
     admin = AdminClient(clients.properties(run.pipeline.kafka))
     for deleted in admin.delete_topics([*topics.existing(run.pipeline.kafka, sorted(kept))]).values():

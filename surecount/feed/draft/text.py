@@ -10,14 +10,9 @@ from surecount._util.foreign_text import visible
 from surecount.feed.draft.columns import Column
 from surecount.feed.draft.guess import Draft, Table
 from surecount.feed.draft.sample import Sample
-from surecount.model.config.aggregate import Aggregate
-from surecount.model.spec import DAY_MS
 
 _WIDTH = 100
 _MOST_LISTED = 200
-_RETENTION = (
-    "Assumed: for so long, you can explain and correct a number. `surecount size` tells the disk that it needs."
-)
 
 
 def pipeline_file(name: str, servers: str, sample: Sample, draft: Draft) -> str:
@@ -29,8 +24,6 @@ def pipeline_file(name: str, servers: str, sample: Sample, draft: Draft) -> str:
     if sample.registry is not None:
         lines += _table("[source.registry]", Table(sample.registry.model_dump(exclude_none=True)))
     lines += _table("[[aggregate]]", draft.aggregate)
-    if Aggregate(name="a", key=[], window=draft.aggregate.settings["window"]).windows.length_ms >= DAY_MS:
-        lines += _table("[topics]", Table({"retention": "400 d"}, {"retention": [_RETENTION]}))
     if others := [row[:4] for row in listed(sample, draft) if not row[4]]:
         rows = [("Other fields", "type", "null", "values"), *others]
         width = max(len(row[0]) for row in rows)

@@ -16,7 +16,7 @@ def test_the_ad_example_counts_views_by_campaign(tmp_path, monkeypatch):
     folder = shutil.copytree(ROOT / "examples/ads", tmp_path / "ads")
     assert len((folder / "ads.py").read_text().splitlines()) < 40
 
-    text = run_command(folder, "run", "ads.py", "events.jsonl", "--json")
+    text = run_command(folder, "run", "ads.py", "events.jsonl", "--json", "--accept", "open_rejects")
 
     output, _ = json.JSONDecoder().raw_decode(text)
     counts = [(row["start"][17:19], row["key"]["campaign_id"], row["count"]) for row in output["results"]["views"]]

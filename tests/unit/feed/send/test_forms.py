@@ -230,7 +230,7 @@ def test_a_refusal_names_its_cause_before_any_line_is_given(tmp_path, content, c
     with opened(path) as raw, pytest.raises(SurecountError) as refused:
         checked(raw, Reading(), TS).__enter__()
     assert refused.value.message.startswith(f"{path}: ") and cause in refused.value.message
-    assert refused.value.hint and refused.value.exit_code == 2
+    assert refused.value.hint and refused.value.exit_code == (1 if "totals" in cause else 2)
 
 
 def test_a_wrong_each_names_the_arrays(records):
