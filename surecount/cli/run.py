@@ -40,14 +40,13 @@ from surecount.feed.send.lines import opened
 from surecount.feed.send.reading import LONGEST, Reading
 from surecount.feed.send.send import Options
 from surecount.feed.send.sources import checked
+from surecount.history.evidence.whole import OPEN_REJECTS
 from surecount.model import config
 from surecount.model.config import Pipeline
 from surecount.operate.lifecycle import batch, rejected
 from surecount.operate.lifecycle.submit import submit
 
 Results = dict[str, list[dict[str, Any]]]
-
-OPEN_REJECTS = "open_rejects"
 
 
 @with_reading
