@@ -14,7 +14,7 @@ from surecount._util.wording import amount, plural
 from surecount.cli.backup import folder_at
 from surecount.cli.clocks import IN_UTC, Clocks
 from surecount.cli.console import AsJson, PipelineFile, err, out, print_json
-from surecount.history.journal.entries import Close, Entry, OfRejects, Rebuild, Recount, Void, to_dict
+from surecount.history.journal.entries import Close, Dismiss, Entry, OfRejects, Rebuild, Recount, Void, to_dict
 from surecount.history.journal.log import Journal
 from surecount.history.journal.reading import read_journal
 from surecount.history.periods.bounds import shown
@@ -80,6 +80,8 @@ def _described(entry: Entry, clocks: Clocks) -> Iterator[str]:
         yield f"note: {entry.note}"
         done = "dismissed" if entry.kind == "dismiss" else "kept from replays"
         yield from (f"{done}: {plural(count, 'rejects')}, {reason}" for reason, count in entry.counts.items())
+        if isinstance(entry, Dismiss):
+            yield from (f"{done}: the deleted rejects of {period}" for period in entry.deleted_of)
         return
     yield f"reason: {entry.reason}"
     if isinstance(entry, Rebuild):

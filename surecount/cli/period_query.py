@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
 
 import typer
 
@@ -13,9 +15,20 @@ from surecount.answers.view.queries import Query
 from surecount.cli.console import err, out, print_json
 from surecount.cli.notes import print_note
 from surecount.cli.rows import print_csv, print_table
+from surecount.errors import SurecountError
 from surecount.history.periods.bounds import shown
 from surecount.history.periods.rows import numbers_of
+from surecount.model.config import Pipeline
 from surecount.operate.lifecycle.query_notes import warnings
+
+
+def import_functions(file: Path, pipeline: Pipeline) -> None:
+    """Import the functions that read the event times of rejects. An answer that needs a lacking one says so."""
+    if pipeline.source.functions:
+        from surecount.cluster.flink.code import check_decode
+
+        with suppress(SurecountError):
+            check_decode(file, pipeline)
 
 
 def print_answer(
@@ -27,7 +40,7 @@ def print_answer(
     as_csv: bool,
     verbatim: bool = False,
 ) -> None:
-    """Print rows or adjustments, then notes. Exits with 1 if the list of adjustments may be incomplete."""
+    """Print rows or adjustments, then notes. Exits with 1 unless the adjustments are complete."""
     if as_json:
         print_json(answer.to_dict())
     elif not isinstance(answer, Adjustments):
@@ -39,6 +52,9 @@ def print_answer(
         out.print()
         for label, totals in answer.totals.items():
             out.print(f"{label:<12} {numbers_of(totals) if totals else 'unknown'}", soft_wrap=True)
+        if answer.rejects:
+            reasons = ", ".join(f"{number:,} {reason}" for reason, number in answer.rejects.items())
+            out.print(f"open rejects {reasons}", soft_wrap=True)
     sys.stdout.flush()
     for note in answer.notes if isinstance(answer, Adjustments) else warnings(asked, answer, None):
         print_note(note)

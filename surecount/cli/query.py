@@ -105,8 +105,10 @@ def query(
     is_whole = all_rows or (limit is None and (as_json or as_csv or adjustments))
     if period is not None:
         from surecount.answers.view.periods import Periods
-        from surecount.cli.period_query import print_answer  # other questions need no Kafka
+        from surecount.cli.period_query import import_functions, print_answer  # other questions need no Kafka
 
+        if adjustments:
+            import_functions(pipeline, written)
         periods = Periods(Answers(loaded), keeps=False)
         asked = periods.parse(period, aggregate, **texts)
         frozen = periods.ask(period, replace(asked, limit=_NO_LIMIT) if is_whole else asked, adjustments)

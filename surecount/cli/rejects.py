@@ -244,6 +244,8 @@ def dismiss(
         if not as_json:
             for its_reason, number in entry.counts.items():
                 out.print(f"dismiss {plural(number, 'rejects')}: {visible(its_reason)}")
+            for period in entry.deleted_of:
+                out.print(f"dismiss the rejects of {period} that Kafka has deleted")
         if not yes:
             typer.confirm("they will be in no number; continue?", abort=True)
 

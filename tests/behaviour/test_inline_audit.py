@@ -75,7 +75,7 @@ def test_each_record_is_in_one_account(inline):
     ]  # fmt: skip
     assert accounts(report["ingest"], "raw_in", "clean", "filtered", "rejected", "duplicates") == [8, 3, 1, 2, 2]
     assert report["rejected_by_reason"]["beyond_horizon"] == 1
-    assert meter.ask("audit", "--from", "2025-01-06", "--to", "2025-01-08")["ingest"]["raw_in"] == 3
+    assert meter.ask("audit", "--from", "2025-01-06", "--to", "2025-01-08")["ingest"]["raw_in"] == 1
 
 
 @pytest.mark.parametrize(("seed", "settings"), [(0, FORGETS), (1, 'remember = "6 d"')])

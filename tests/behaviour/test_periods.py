@@ -62,14 +62,14 @@ def test_a_period_never_changes_and_what_came_later_is_listed(shop: Shop) -> Non
     assert "now          count 5, amount 25" in shop.run("query", "--period", "day", "--adjustments")
     of_bob = shop.json("query", "--period", "day", "--adjustments", "--key", "customer==bob")
     assert (of_bob["rows"], of_bob["totals"]["now"]) == ([], {"count": 1, "sum": {"amount": 7}})
-    first = shop.json("query", "--period", "day", "--adjustments", "--limit", "1")
-    assert shop.json("query", "--period", "day", "--adjustments", "--after", first["next"])["rows"] == [late]
+    first = shop.json("query", "--period", "day", "--adjustments", "--limit", "1", expect=1)
+    assert shop.json("query", "--period", "day", "--adjustments", "--after", first["next"], expect=1)["rows"] == [late]
     again = shop.json("close", *DAY, "--name", "again")
     assert again["totals"]["usage"] == {"rows": 3, "count": 5, "late": 1, "sum": {"amount": 25}}
 
     shop.expire(shop.source, *shop.pipeline.topics.all)
-    from_view = shop.json("query", "--period", "day", "--adjustments")
-    assert (from_view["complete"], from_view["totals"]) == (True, since["totals"])
+    from_view = shop.json("query", "--period", "day", "--adjustments", expect=1)  # it lacks the void's new measures
+    assert (from_view["doubts"], from_view["totals"]) == (["inexact"], since["totals"])
     assert from_view["rows"][0]["at"] == void["at"]
     shop.run("view", "--rebuild", "--accept", "records_gone")
     lacking = shop.json("query", "--period", "day", "--adjustments", expect=1)

@@ -51,7 +51,7 @@ def test_the_float_differences_of_a_rebuild_add_up_exactly(widened):
 
 def test_a_page_may_end_among_the_differences_of_a_rebuild(widened):
     question = ("query", "daily", "--period", "jan", "--adjustments", "--limit", 1)
-    first = widened.ask(*question)
-    second = widened.ask(*question, "--after", first["next"])
+    first = widened.ask(*question, expect=1)
+    second = widened.ask(*question, "--after", first["next"], expect=1)
     assert [row["key"]["customer"] for row in first["rows"] + second["rows"]] == ["bo", "cy"]
     assert second["next"] is None

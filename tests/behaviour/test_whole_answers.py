@@ -13,6 +13,7 @@ from tests.simulation.meter import JANUARY
 from tests.simulation.owner import INLINE, Owner
 
 MANY = 120
+LATER = ("query", "monthly", "--period", "jan", "--adjustments")
 NOWHERE = ("--flink", "http://127.0.0.1:1")
 
 
@@ -47,6 +48,24 @@ def test_json_has_all_rows_unless_a_limit_is_asked_for(owner):
         assert (len(whole["rows"]), whole["next"]) == (MANY + 2, None)
         cut = owner.ask("query", "monthly", *question, "--limit", 100)
         assert len(cut["rows"]) == 100 and cut["next"]
+
+
+def test_a_cut_list_of_adjustments_is_never_complete(owner):
+    owner.skip_to("2025-02-03")
+    owner.close()
+    send_many(owner)
+
+    whole = owner.ask(*LATER)
+    assert (len(whole["rows"]), whole["complete"], whole["doubts"]) == (MANY, True, [])
+    assert owner.command(*LATER).count(" late ") == MANY
+    assert client_of(owner).query("monthly", period="jan", adjustments=True).is_complete
+
+    first = owner.ask(*LATER, "--limit", 100, expect=1)
+    rest = owner.ask(*LATER, "--after", first["next"], expect=1)
+    assert first["rows"] + rest["rows"] == whole["rows"]
+    for page in (first, rest, client_of(owner).query("monthly", period="jan", adjustments=True, limit=5).to_dict()):
+        assert (page["complete"], page["doubts"], page["totals"]) == (False, ["cut"], whole["totals"])
+        assert "the list is cut" in page["notes"][0]
 
 
 def test_json_and_python_have_all_differences(owner):

@@ -6,6 +6,7 @@ from typing import Any
 
 from surecount import __version__
 from surecount.answers.view.key_types import BY_NAME
+from surecount.answers.view.period_doubts import CODES
 from surecount.answers.view.queries import MAX_CSV_ROWS, MAX_ROWS, UNITS
 from surecount.answers.view.windows import Windows
 from surecount.history.outputs.measures import (
@@ -208,7 +209,9 @@ def _answer(aggregate: Aggregate, *, single: bool = False) -> dict[str, Any]:
     if not single:
         parts["period"] = _PERIOD
         parts["totals"] = {**_OBJECT, "description": "with `adjustments`: of the statement, the adjustments, and now"}
-        parts["complete"] = {"type": "boolean", "description": "with `adjustments`: whether none can be missing"}
+        parts["complete"] = {"type": "boolean", "description": "with `adjustments`: whether there is no doubt"}
+        parts["doubts"] = {"type": "array", "items": {"enum": [*CODES]}, "description": "why it is not `complete`"}
+        parts["rejects"] = {**_OBJECT, "description": "with `adjustments`: the open ones since the close, by reason"}
     return {"type": "object", "properties": parts | {"zone": zone, "notes": notes}}
 
 

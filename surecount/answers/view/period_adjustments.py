@@ -7,6 +7,7 @@ from the view where Kafka has deleted them.
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import closing
 from dataclasses import dataclass, field, replace
@@ -14,20 +15,21 @@ from hashlib import sha256
 from typing import Any
 
 from surecount._util.spreadsheet import Cell
-from surecount._util.wording import agreeing, plural
-from surecount.answers.view import period_source
+from surecount.answers.view import period_doubts, period_source
 from surecount.answers.view.database import UnavailableError
 from surecount.answers.view.period_answers import Adjustments, as_of
 from surecount.answers.view.period_corrections import cause_of, from_kafka, has_deleted_ones, has_read, with_id
+from surecount.answers.view.period_doubts import ListDoubt, Marks
 from surecount.answers.view.period_store import key_of, read_for
 from surecount.answers.view.places import stores_of
 from surecount.answers.view.queries import BadQueryError, Query
 from surecount.answers.view.snapshots import Answer, Range
 from surecount.answers.view.spans import local_time
 from surecount.cluster.kafka.partition import named
-from surecount.engine.fields.reasons import BEYOND_HORIZON
-from surecount.engine.fields.times import to_rfc3339
-from surecount.feed.rejects.of_period import outstanding
+from surecount.cluster.kafka.reader import NoAnswerError
+from surecount.cluster.kafka.refusals import NoBrokerError
+from surecount.errors import SurecountError
+from surecount.feed.rejects.since_close import RejectsSince
 from surecount.history.deletions.outputs import deleted_from
 from surecount.history.evidence import continuous
 from surecount.history.generations import of_generation
@@ -51,8 +53,13 @@ _SLACK = 10_000
 _REPLACED = [name for name, kind in KINDS.items() if not kind.is_additive]
 
 
-def read_adjustments(pipeline: Pipeline, close: Close, query: Query, journal: Callable[[], Journal]) -> Adjustments:
-    """The corrections of a question's windows since a period was closed. Raises BadQueryError and SurecountError."""
+def read_adjustments(
+    pipeline: Pipeline, close: Close, query: Query, journal: Callable[[], Journal], *, searches: bool = True
+) -> Adjustments:
+    """The corrections of a question's windows since a period was closed. Raises BadQueryError and SurecountError.
+
+    Unless it ``searches`` the source topics, a reject is open even if another record of its event counts.
+    """
     if query.is_grouped or query.order:
         raise BadQueryError("adjustments are listed one by one", "ask without grouping and order; their totals follow")
     begin = close.begin if query.since is None else ms_of(query.since)
@@ -65,7 +72,7 @@ def read_adjustments(pipeline: Pipeline, close: Close, query: Query, journal: Ca
     else:
         pipeline = of_generation(pipeline, seen, None)
     switch = seen.switch if close.generation < seen.current else None
-    since, listing = later.since(pipeline, switch or close), _Listing(query, _place(query.after))
+    since, listing = later.since(pipeline, switch or close), _Listing(query, _place(query.after), pipeline.generation)
     remarks = [*continuous.remarks(seen, close, span.aggregate)]
     if since.is_another:
         problem = problem or (
@@ -89,17 +96,8 @@ def read_adjustments(pipeline: Pipeline, close: Close, query: Query, journal: Ca
     now = Totals.of_all(query.aggregate, [frozen, listing.totals])
     if now.marked["without_sum"]:
         remarks.append("some rows lack a sum that an upgrade has added or removed; the totals leave them out")
-    if problem is not None:
-        remarks.append(f"the list may be incomplete: {problem}; {_settle_by_totals(close)}")
-    rejected = 0
-    if pipeline.deduplicates:
-        rejected = outstanding(pipeline, seen, [query.aggregate], *span[1:], only_too_old=True).reasons.total()
-    if rejected:
-        remarks.append(
-            f"{plural(rejected, 'events')} of these windows, of any key, "
-            f"{agreeing(rejected, 'were')} rejected for age, and {agreeing(rejected, 'are')} in no number; "
-            f"`surecount rejects replay PIPELINE --reason {BEYOND_HORIZON}` counts those that are no copies"
-        )
+    doubts = [*period_doubts.of_lost_rows(close, problem), *period_doubts.of_marks(close, span, listing.marks)]
+    rejects, of_rejects = _rejects(RejectsSince(pipeline, seen), close, query, span, searches=searches)
     totals = {
         "statement": _numbers(frozen),
         "adjustments": {"rows": listing.totals.rows, **_numbers(listing.totals)},
@@ -108,15 +106,34 @@ def read_adjustments(pipeline: Pipeline, close: Close, query: Query, journal: Ca
     # Read last, so that it has the entry of each adjustment.
     newest = journal()
     if newest.current != seen.current:  # the old generation may have written rows that the switch has not kept
-        return read_adjustments(pipeline, close, query, journal)
+        return read_adjustments(pipeline, close, query, journal, searches=searches)
     page, more = listing.page({entry.id: format_ms(entry.at) for entry in newest.entries})
+    doubts += [*of_rejects, *period_doubts.of_cut(len(page), listing.totals.rows)]
+    remarks += [doubt.note for doubt in doubts]
     version = sha256(repr((close.digest, page, more, totals, remarks)).encode()).hexdigest()[:16]
     positions = {named(at): end for at, (_, end) in sorted(since.kept.items())}
     return Adjustments(
         page, replace(as_of(close), complete_until=None, positions=positions, version=version), more,
         Range(format_ms(span.begin), format_ms(span.end)), query.zone_name,
-        close=close, totals=totals, is_complete=not (problem or rejected), remarks=tuple(remarks),
+        close=close, totals=totals, remarks=tuple(remarks), rejects=dict(sorted(rejects.items())),
+        doubts=tuple(dict.fromkeys(doubt.code for doubt in doubts)),
     )  # fmt: skip
+
+
+def _rejects(
+    since: RejectsSince, close: Close, query: Query, span: Span, *, searches: bool
+) -> tuple[Counter[str], list[ListDoubt]]:
+    """The open rejects that came after a close, by reason, and all doubts about rejects."""
+    try:
+        reasons = +since.open_ones(close, query.aggregate, span, searches=searches).reasons
+        doubts = [*period_doubts.of_open_rejects(close, span, reasons)]
+    except (NoBrokerError, NoAnswerError):
+        raise
+    except SurecountError as error:  # the rows are right without them
+        reasons, doubts = Counter(), [period_doubts.of_unread_rejects(error.message)]
+    if since.has_deleted(close):
+        doubts.append(period_doubts.of_deleted_rejects(close, span))
+    return reasons, doubts
 
 
 @dataclass
@@ -125,17 +142,22 @@ class _Listing:
 
     query: Query
     after: Place | None
+    generation: int
     totals: Totals = field(init=False)
+    marks: Marks = field(init=False)
     _rows: list[tuple[Place, Row]] = field(init=False, default_factory=list)
 
     def __post_init__(self) -> None:
         self.totals = Totals(self.query.aggregate)
+        self.marks = Marks(self.query.aggregate)
 
     def add(self, row: Row, generation: int) -> None:
         if not _has_key(self.query, row["key"]):
             return
         self.totals.add(row | {"late": row["count"]})
         place = rows.ms_of(row["start"]), generation, row["partition"], row["offset"]
+        if generation == self.generation:  # its switch has replaced the measures of earlier ones
+            self.marks.add(row)
         if self.after is None or place > self.after:
             self._rows.append((place, row))
             if len(self._rows) > 2 * self.query.limit + _SLACK:
@@ -179,7 +201,7 @@ def _from_view(pipeline: Pipeline, span: Span, since: later.Since, empty: _Listi
     """Read the deleted offsets from the database that has most of them. Says why it does not have all."""
     best, problems = empty, []
     for store, setting in stores_of(pipeline).items():
-        listing = _Listing(empty.query, empty.after)
+        listing = _Listing(empty.query, empty.after, empty.generation)
         try:
             with period_source.opened(pipeline.name, setting) as source:
                 if not has_read(source, pipeline.topics.corrections, since.topic_id):
@@ -210,15 +232,6 @@ def _why_not_counted(pipeline: Pipeline, close: Close, name: str) -> str | None:
 
 def _sums_of(shape: Mapping[str, Any]) -> list[Mapping[str, Any]]:
     return [measure for measure in shape["measures"] if KINDS[measure["kind"]].is_additive]
-
-
-def _settle_by_totals(close: Close) -> str:
-    command = f"surecount close PIPELINE --from {to_rfc3339(close.begin)} --to {to_rfc3339(close.end)} --name NAME"
-    return (
-        "to see all that has changed, compare `surecount query` with `surecount query --period`; to settle by totals, "
-        f"run `{command}`, bill that statement less all that you have billed for {close.name}, and from then on "
-        "settle the adjustments of the new period only"
-    )
 
 
 def _had_outputs(pipeline: Pipeline, close: Close, span: Span, journal: Journal) -> bool:

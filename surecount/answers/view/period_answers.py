@@ -31,13 +31,20 @@ class Adjustments(PeriodAnswer):
 
     - ``totals``: the count and the sums of the ``statement``, of all ``adjustments``, also those on other pages, and of
       both: the numbers ``now``. ``now`` is None if the list may lack outputs.
-    - ``is_complete``: it lacks none, and no event of its windows waits among the rejects for its age.
+    - ``rejects``: by reason, the open rejects of its windows that came after the close.
+    - ``doubts``: why it is not complete: ``cut``, ``rows_gone``, ``inexact``, ``open_rejects`` or ``rejects_gone``.
     - ``remarks``: what the list lacks.
     """
 
     totals: dict[str, Any]
-    is_complete: bool
+    rejects: dict[str, int]
+    doubts: tuple[str, ...]
     remarks: tuple[str, ...] = ()
+
+    @property
+    def is_complete(self) -> bool:
+        """Whether it has all rows, these are exact, and no reject is open."""
+        return not self.doubts
 
     @property
     def notes(self) -> list[str]:
@@ -46,7 +53,8 @@ class Adjustments(PeriodAnswer):
 
     def to_dict(self) -> dict[str, Any]:
         """Convert to JSON."""
-        return super().to_dict() | {"totals": self.totals, "complete": self.is_complete}
+        state = {"rejects": self.rejects, "complete": self.is_complete, "doubts": [*self.doubts]}
+        return super().to_dict() | {"totals": self.totals, **state}
 
 
 def as_of(close: Close) -> AsOf:

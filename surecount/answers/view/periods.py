@@ -37,7 +37,8 @@ _QUERY_S = 60.0
 class Periods:
     """The closed periods of a pipeline. May be used by several threads.
 
-    With ``keeps``, the last few aggregates that were asked about stay loaded. Otherwise each question loads its rows.
+    With ``keeps``, the last few aggregates that were asked about stay loaded. Otherwise each question loads its rows,
+    and may read the source topics to settle rejects.
     """
 
     def __init__(self, answers: Answers, *, keeps: bool = True) -> None:
@@ -96,7 +97,7 @@ class Periods:
         close = self.period(name)
         with _from_kafka():
             if adjustments:
-                return read_adjustments(self._pipeline, close, query, self._read)
+                return read_adjustments(self._pipeline, close, query, self._read, searches=not self._keeps)
             if query.aggregate.name not in close.aggregates:
                 hint = "a recount has added it since: ask for the period's adjustments"
                 raise BadQueryError(f"period {name} lacks {query.aggregate.name!r}", hint)

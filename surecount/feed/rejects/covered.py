@@ -55,7 +55,7 @@ class EntryDraft:
             cut=Cut(inputs={}, outputs=ends, closed_until=0, topic_ids=dict(topic_ids)),
             note=note,
             counts=dict(sorted(self.counts.items())),
-            begin=self._begin,
+            begin=min(self._begin, self._end),
             end=self._end,
             digests=tuple(self._digests) if len(self._digests) <= MAX_DIGESTS else (),
         )
@@ -68,7 +68,9 @@ class Coverage:
         self._pipeline = pipeline
         entries = [entry for entry in journal.of_rejects if isinstance(entry, kind)]
         self._by_digest = {digest: entry for entry in reversed(entries) for digest in entry.digests}
-        self._large = [entry for entry in entries if not entry.digests and entry.generation == journal.generation]
+        self._large = [
+            entry for entry in entries if entry.counts and not entry.digests and entry.generation == journal.generation
+        ]
 
     @property
     def needs_times(self) -> bool:

@@ -3,15 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import replace
 from typing import Any
 
+from surecount.cluster.kafka.ranges import Ranges
 from surecount.errors import SurecountError
 from surecount.feed.rejects.covered import EntryDraft
 from surecount.feed.rejects.open_items import OpenItems, Selection
 from surecount.feed.rejects.reading import check_reasons, no_progress
+from surecount.feed.rejects.since_close import RejectsSince
 from surecount.history.evidence.input.lost_books import check_journal
 from surecount.history.journal.entries import Dismiss
 from surecount.history.journal.generations import check_current
+from surecount.history.journal.log import Journal
 from surecount.history.journal.reading import read_decided, read_journal
 from surecount.history.journal.writing import append
 from surecount.history.log import OnProgress
@@ -48,15 +52,28 @@ def dismiss(
     for item in items.of(selection):
         if item.is_open:
             draft.add(item.reject, item.times)
-    if not draft.counts:
+    deleted_of = _periods_with_deleted(pipeline, journal, selection, items.ranges)
+    if not (draft.counts or deleted_of):
         return None
-    entry = draft.entry(Dismiss, journal, note.strip())
+    entry = replace(draft.entry(Dismiss, journal, note.strip()), deleted_of=deleted_of)
     on_plan(entry)
     append(pipeline, journal, entry)
     return entry
 
 
+def _periods_with_deleted(pipeline: Pipeline, journal: Journal, selection: Selection, kept: Ranges) -> tuple[str, ...]:
+    """The selected periods since whose close Kafka has deleted rejects. Nobody knows the reasons of these."""
+    if selection.reasons:
+        return ()
+    since = RejectsSince(pipeline, journal, kept)
+    selected = [
+        close for close in journal.periods.values() if selection.begin <= close.begin < close.end <= selection.end
+    ]
+    return tuple(close.name for close in selected if since.has_deleted(close))
+
+
 def outcome(entry: Dismiss | None) -> dict[str, Any]:
     """Describe a dismissal for programs."""
     counts = entry.counts if entry else {}
-    return {"id": entry.id if entry else None, "total": sum(counts.values()), "by_reason": counts}
+    deleted = {"deleted_of": [*entry.deleted_of]} if entry and entry.deleted_of else {}
+    return {"id": entry.id if entry else None, "total": sum(counts.values()), "by_reason": counts, **deleted}

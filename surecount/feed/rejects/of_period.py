@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
+from surecount.cluster.kafka.ranges import Ranges
 from surecount.engine.fields import reasons
 from surecount.feed.rejects.open_items import OpenItems, Selection
-from surecount.feed.rejects.reading import no_progress
+from surecount.feed.rejects.reading import Reject, no_progress
 from surecount.history.journal.entries import Span
 from surecount.history.journal.log import Journal
 from surecount.history.log import OnProgress
@@ -68,15 +69,19 @@ def outstanding(
     on_progress: OnProgress = no_progress,
     history: History | None = None,
     searches: bool = True,
+    ranges: Ranges | None = None,
+    is_left_out: Callable[[Reject], bool] | None = None,
 ) -> Outstanding:
     """Count the rejects of the windows that start from ``begin`` to before ``end``. Raises SurecountError.
 
-    For ``history`` and ``searches``, see :class:`OpenItems`.
+    For ``history``, ``searches`` and ``ranges``, see :class:`OpenItems`.
     """
     selection = Selection(begin, end, (reasons.BEYOND_HORIZON,) if only_too_old else (), aggregates)
     found = Outstanding()
     dismissed: dict[int, Dismissed] = {}
-    for item in OpenItems(pipeline, journal, history, on_progress, searches=searches).of(selection):
+    for item in OpenItems(pipeline, journal, history, on_progress, searches=searches, ranges=ranges).of(selection):
+        if is_left_out is not None and is_left_out(item.reject):
+            continue
         reason = item.reject.reason
         if (entry := item.dismissal) is not None:
             dismissed.setdefault(entry.number, Dismissed(entry.id, entry.note, entry.by, entry.at))

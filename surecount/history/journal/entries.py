@@ -22,6 +22,7 @@ _EVIDENCE_VERSION = 3
 _EVIDENCE_MEMBERS = ("code", "rules", "ids_config", "ends_ids_of", "kept", "shortfalls")
 _VERDICT_VERSION = 4
 """The version of an entry that is about rejects, and of a closed period with a ``verdict``."""
+_VERDICT_MEMBERS = ("verdict", "rejects_cut")
 _DIGEST_BITS = 256
 OF_BYTES = "b:"
 """Begins the digest of a fingerprint, unless 0.4.0 has written it. An entry with such a digest has version 3."""
@@ -213,6 +214,7 @@ class Close(_Entry):
     - ``accepted``: the codes of refusals that were overridden.
     - ``rules``: by aggregate, the digests of the parts of its rules.
     - ``verdict``: its six parts, each with evidence or doubts. Releases up to 0.5.0 have stored none.
+    - ``rejects_cut``: the verdict covers the rejects before its ``outputs``.
     """
 
     kind: Literal["close"] = "close"
@@ -230,6 +232,7 @@ class Close(_Entry):
     accepted: tuple[str, ...] = ()
     rules: dict[str, dict[str, str]] = field(default_factory=dict, repr=False)
     verdict: dict[str, Any] = field(default_factory=dict, repr=False)
+    rejects_cut: Cut | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -315,9 +318,13 @@ class OfRejects(_Entry):
 
 @dataclass(frozen=True, kw_only=True)
 class Dismiss(OfRejects):
-    """Open rejects were written off. ``note`` is the operator's text."""
+    """Open rejects were written off. ``note`` is the operator's text.
+
+    ``deleted_of`` names closed periods. Their rejects before ``cut.outputs`` are written off, also deleted ones.
+    """
 
     kind: Literal["dismiss"] = "dismiss"
+    deleted_of: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -357,11 +364,11 @@ def _format_of(entry: Entry) -> tuple[int, set[str]]:
         return _VERDICT_VERSION, empty
     has_new_digests = isinstance(entry, Void) and any(one.digest.startswith(OF_BYTES) for one in entry.fingerprints)
     if len(empty) < len(_EVIDENCE_MEMBERS) or has_new_digests:
-        return _EVIDENCE_VERSION, {"verdict", *empty}
+        return _EVIDENCE_VERSION, {*_VERDICT_MEMBERS, *empty}
     has_sections = isinstance(entry, Close) and "sections" in entry.parts
     if entry.generation > 1 or has_sections or (isinstance(entry, Void) and entry.fingerprints):
-        return _GENERATIONS_VERSION, {"verdict", *empty}
-    return VERSION, {"generation", "fingerprints", "verdict", *empty}
+        return _GENERATIONS_VERSION, {*_VERDICT_MEMBERS, *empty}
+    return VERSION, {"generation", "fingerprints", *_VERDICT_MEMBERS, *empty}
 
 
 def decode(value: bytes, what: str) -> Entry:

@@ -23,6 +23,7 @@ from surecount.audit.tasks.work import Runner
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.kafka.reader import DeletedError
 from surecount.errors import SurecountError
+from surecount.feed.rejects.since_close import rejects_cut
 from surecount.history.cuts.aligned_cut import take_cut
 from surecount.history.cuts.checkpointed_output import CheckpointedOutput
 from surecount.history.cuts.closed_until import is_about_to_show
@@ -145,6 +146,7 @@ class Closer:
             return Closed(known, False)
         # 1. Take the cut, and read the period up to it.
         cut = self._take_cut(period)
+        of_rejects = rejects_cut(self.pipeline)
         with self._rows(period, cut, journal) as (draft, view):
             candidate = Candidate(self._facts(period, cut, journal, of_input, draft, view), cut, draft, view)
             # 2. Refuse what no audit can clear.
@@ -165,6 +167,7 @@ class Closer:
                 audit=close_candidate.audit_member(candidate, report, followed, verdict, silent_stores),
                 accepted=tuple(dict.fromkeys(doubt.code for doubt in verdict.doubts)),
                 verdict=verdict.to_dict(),
+                rejects_cut=of_rejects,
             )
             return Closed(entry if self.dry_run else self._write(journal, entry, draft), True)
 

@@ -25,11 +25,19 @@ _SUMS = ("count", "sum.amount", "sum.seconds")
 _ACCOUNTS = ("results", "corrections", "filtered", "voided", "rejected", "duplicates", "open", "outputs_deleted")
 
 
+def _is_inexact(row: Row) -> bool:
+    """Whether a late correction or an adjustment has a mark, or lacks its new measures."""
+    total = row["adjustment"].get("total") if "adjustment" in row else row
+    return total is None or has_marks(total)
+
+
 class Questions:
     def __init__(self, desk: Desk) -> None:
         self._desk, self._model, self._deletions = desk, desk.model, desk.deletions
         self._periods: dict[tuple[str, str], tuple[int, int, Any]] = {}
         """By name and aggregate: the bounds, and the first answer."""
+        self._accepted_old: dict[str, set[str]] = {}
+        """By the name of a period, the events that were rejected for their age when it was closed all the same."""
 
     def _judge(self, kind: str, wrong: Iterable[tuple[int, str]], aggregate: str, marked_before: int = 0) -> bool:
         """Raise for the first wrong window of which nothing has warned. Return whether all are right."""
@@ -87,6 +95,8 @@ class Questions:
     def note_period(self, name: str, begin: int, end: int) -> None:
         """A period has just been closed."""
         summary = self._desk.ask("periods show", name)
+        is_accepted = "beyond_horizon" in summary["accepted"]
+        self._accepted_old[name] = {*self._model.were_too_old} if is_accepted else set()
         says_so = {*summary["accepted"]} - {"unsettled", "lower_bound", "open_rejects", "unaudited"}
         if summary["proven"] and summary["audit"]["rejects"]:
             raise Fault("a bill with open rejects is proven", summary)
@@ -131,6 +141,7 @@ class Questions:
             rejected = [self._model.events[one] for _, one in self._model.too_old if self._model.is_due(aggregate, one)]
             waits = any(
                 begin <= one["ts"] < end
+                and one["id"] not in self._accepted_old[name]
                 and one["id"] not in self._model.counted[aggregate] | self._model.passed | self._model.marked
                 for one in rejected
             )
@@ -139,7 +150,13 @@ class Questions:
             lacks_offsets = self._desk.is_view_new and self._deletions.has_lost(CORRECTIONS, end)
             lacks_offsets = lacks_offsets or name in self._desk.forgotten
             has_old = any(begin <= self._model.events[one]["ts"] < end for one in self._model.were_too_old)
-            if not (later["complete"] or lacks_offsets or has_old or self._deletions.is_doubted(REJECTS, begin)):
+            causes = {
+                "rows_gone": lacks_offsets,
+                "open_rejects": has_old,
+                "rejects_gone": self._deletions.has_lost(REJECTS, end),
+                "inexact": any(map(_is_inexact, later["rows"])),
+            }
+            if later["complete"] == bool(later["doubts"]) or not all(map(causes.get, later["doubts"])):
                 raise Fault("adjustments are incomplete without a cause", later)
             if later["totals"]["now"] is not None:
                 self._compare("wrong adjustments", aggregate, begin, end, later["totals"]["now"])

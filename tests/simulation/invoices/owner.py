@@ -203,9 +203,7 @@ class Owner(Terminal):
         self.billing.check()
 
     def _settle(self, period: Period) -> None:
-        done = self.achieve(
-            "query", FILE, period.aggregate, "--period", period.name, "--adjustments", "--all", "--json"
-        )
+        done = self.achieve("query", FILE, period.aggregate, "--period", period.name, "--adjustments", "--json")
         period.is_settled = period.is_proven and done.code == 0
         if done.code == 0:
             period.settle(done.json()["rows"])

@@ -2,7 +2,7 @@
 import { askRows, paced, save } from "./api.js";
 import { localTime, rangeName, shownZone } from "./clock.js";
 import { aggregate, startName, state, zone } from "./question.js";
-import { LOADING, element, find, iso, keyText, link, number, plural, sentence, shortened, show, signed, visible } from "./show.js";
+import { LOADING, element, find, iso, keyText, link, plural, sentence, shortened, show, signed, visible } from "./show.js";
 
 const ROWS = 200;
 const [paceList, paceOne, paceLater] = [paced(20), paced(20), paced(50)];
@@ -52,12 +52,21 @@ function changeOf({ sum, count }, sums) {
   return changed.map((name) => `${signed(sum[name])} ${visible(name)}`).join(", ");
 }
 
+// The page asks for only some rows, which is no fault of the period.
+const hasDoubts = (doubts = []) => doubts.some((doubt) => doubt !== "cut");
+
+function lacksOf({ doubts, rejects = {} }) {
+  const open = Object.values(rejects).reduce((sum, count) => sum + count, 0);
+  if (open) return `, ${plural(open, "open reject")}`;
+  return hasDoubts(doubts) ? ", incomplete" : "";
+}
+
 function laterCell(name, period, sums) {
   const answer = known.later.get(JSON.stringify([name, period]));
   if (!answer && known.error) return "unknown";
   if (!answer) return newest(name).includes(period) ? LOADING : link("show", () => choose(period), [period, "later"]);
   const changes = answer.totals?.adjustments;
-  const text = !changes ? "unknown" : `${changes.rows ? `${changeOf(changes, sums)} in ${plural(changes.rows, "row")}` : "none"}${answer.complete ? "" : ", incomplete"}`;
+  const text = !changes ? "unknown" : `${changes.rows ? `${changeOf(changes, sums)} in ${plural(changes.rows, "row")}` : "none"}${lacksOf(answer)}`;
   return { node: element("span", { className: text === "none" ? "" : "warn", title: visible(answer.error ?? ""), textContent: text }), text };
 }
 
@@ -113,7 +122,7 @@ function showAdjustments() {
   });
 }
 
-function fill({ rows, totals, next, notes = [], complete, error }) {
+function fill({ rows, totals, notes = [], complete, doubts, error }) {
   find("period-title").textContent = `Since ${visible(known.chosen)} was closed`;
   const closedAt = known.periods.find(({ name }) => name === known.chosen)?.closed_at;
   const [sums, keys] = [sumsIn(Object.values(totals ?? {})), Object.keys(rows[0]?.key ?? {})];
@@ -128,10 +137,9 @@ function fill({ rows, totals, next, notes = [], complete, error }) {
       row.adjustment ? `${row.adjustment.id}: ${row.adjustment.reason}` : "late records", localTime(row.at), ...numbers(row, sums).map(signed),
     ],
   })), complete ? "Nothing has changed." : "");
-  find("period-notes").classList.toggle("fail", complete === false);
+  find("period-notes").classList.toggle("fail", hasDoubts(doubts));
   find("period-notes").textContent = visible([
     totals && `Closed at ${localTime(closedAt)}, and read at ${localTime(iso(Date.now()))} ${shownZone()}.`,
-    next && `The list has ${ROWS} of ${number(totals.adjustments.rows)} rows; the totals include all.`,
     ...notes.map(sentence),
   ].filter(Boolean).join(" "));
 }
