@@ -212,6 +212,6 @@ def test_no_record_is_lost_when_windows_change(before: list[dict[str, Any]], aft
 
 def test_state_of_a_newer_version_is_refused() -> None:
     store = MemoryStore()
-    store.manifest = json.dumps({"v": 4}).encode()
-    with pytest.raises(UnknownVersionError, match="version 4"):
+    store.manifest = json.dumps({"v": 5}).encode()
+    with pytest.raises(UnknownVersionError, match="version 5"):
         BucketWindows(SPEC, store).migrate()

@@ -58,7 +58,7 @@ def test_another_schema_file_mixes_windows_but_another_horizon_does_not():
 
 
 def test_the_digests_that_journals_keep_never_change():
-    assert rules_of().parts["hours"] == {
+    assert rules_of({"horizon": "1 h", "max_ahead": "1 min"}).parts["hours"] == {
         "source": "9d7431248c96f2d6",
         "event time": "e10808d43975dc40",
         "schema": "6d9695b0f6f0de8c",

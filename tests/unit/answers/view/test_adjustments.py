@@ -172,8 +172,9 @@ def test_the_void_of_an_earlier_event_leaves_added_sums_and_averages_alone(view:
 def test_a_distinct_count_stays_settled_after_a_correction_beyond_the_horizon(view: dict[str, str]) -> None:
     pipeline, topics, one = measured(view), Topics(), event(word="a")
     topics.write(topics.recount([], [one]))
-    topics.write(output([event()], [one], late_by_ms=3_600_001))
-    topics.write(output([one], [one], late_by_ms=3_600_001, lower_bound={"distinct": ["word"]}))
+    beyond_ms = pipeline.source.horizon + 1
+    topics.write(output([event()], [one], late_by_ms=beyond_ms))
+    topics.write(output([one], [one], late_by_ms=beyond_ms, lower_bound={"distinct": ["word"]}))
     with closing(topics.store(pipeline)) as store:
         topics.read(store)
     [row] = ask(pipeline)

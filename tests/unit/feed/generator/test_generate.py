@@ -17,7 +17,7 @@ def test_clocks_that_would_change_the_answers_are_refused() -> None:
     with pytest.raises(SurecountError, match="--skew changes Kafka timestamps, which are the event times"):
         plan(pipeline(event_time="kafka"), Options(10, skew_ms=1), NOW)
     with pytest.raises(SurecountError, match=r"--skew 1 min is not below source\.max_ahead = 1 min"):
-        plan(pipeline(), Options(10, skew_ms=MINUTE), NOW)
+        plan(pipeline(max_ahead="1 min"), Options(10, skew_ms=MINUTE), NOW)
 
 
 def test_one_or_all_pathways_get_the_records() -> None:

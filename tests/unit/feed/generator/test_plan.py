@@ -137,8 +137,8 @@ def test_events_that_would_count_once_for_each_pathway_are_noted() -> None:
             {},
             "no value of 'note' passes all of its checks",
         ),
-        ({"event_id": "id", "horizon": "1 min"}, {"late": 0.1}, "--late: .* older than source.horizon = 1 min"),
-        ({"event_id": "id", "horizon": "1 s"}, {"disorder_ms": 7_000}, "--disorder: events up to 2 s behind"),
+        ({"event_id": "id", "remember": "1 min"}, {"late": 0.1}, "--late: .* older than source.remember = 1 min"),
+        ({"event_id": "id", "remember": "1 s"}, {"disorder_ms": 7_000}, "--disorder: events up to 2 s behind"),
     ],
 )
 def test_options_that_would_make_expected_results_wrong_are_refused(

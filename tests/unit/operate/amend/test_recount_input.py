@@ -19,8 +19,8 @@ def test_it_reads_back_by_the_longest_horizon_that_a_run_had(monkeypatch):
     monkeypatch.setattr(recount_input, "KafkaLog", lambda _kafka: one_a_day)
     monkeypatch.setattr(recount_input, "input_gaps", lambda *_: ((), ()))
     monkeypatch.setattr(recount_input, "first_offsets", lambda _pipeline, ends: dict.fromkeys(ends, 0))
-    long = pipeline(topics=["in"], event_id="id", horizon="35 d")
-    short = pipeline(topics=["in"], event_id="id", horizon="1 d", remember="400 d")
+    long = pipeline(topics=["in"], event_id="id", deduplicate="ingest", horizon="35 d")
+    short = pipeline(topics=["in"], event_id="id", deduplicate="ingest", horizon="1 d", remember="400 d")
 
     def begin(*pipelines):
         runs = [run(number, one) for number, one in enumerate(pipelines, 1)]

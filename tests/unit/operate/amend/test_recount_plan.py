@@ -120,8 +120,8 @@ def test_a_dropped_or_recreated_topic_is_refused_for_the_windows_that_it_may_hav
 
     dropped = [run(1, pipeline(topics=["in", "old"])), run(2, pipeline())]
     assert "has read old, which the pipeline file no longer lists" in refusal(dropped, 2 * DAY, {})
-    assert "--from 1970-01-03T02:00:00Z" in refusal(dropped, DAY, {})
-    assert not refusal(dropped, 2 * DAY + 2 * HOUR, {})
+    assert "--from 1970-01-03T03:00:00Z" in refusal(dropped, DAY, {})
+    assert not refusal(dropped, 2 * DAY + 3 * HOUR, {})
     runs = [run(1, pipeline(), topic_ids={"in": "x"}), run(2, pipeline(), topic_ids={"in": "y"})]
     assert "in was deleted and created again" in refusal(runs, DAY, {"in": "y"})
     assert not refusal(runs, 3 * DAY, {"in": "y"})

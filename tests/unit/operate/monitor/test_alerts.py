@@ -127,7 +127,7 @@ def test_pathways_have_their_own_alerts() -> None:
 def test_thresholds_of_results_follow_from_the_pipeline_file() -> None:
     assert (holds(SHOP)["SurecountResultsStale"], holds(SLOW)["SurecountResultsStale"]) == (60, 630)
     assert "> 120" in exprs(SHOP)["SurecountWatermarkInFuture"]
-    assert "> 3660" in exprs(SLOW)["SurecountWatermarkInFuture"]
+    assert "> 120" in exprs(SLOW)["SurecountWatermarkInFuture"]  # no watermark follows a record that is an hour ahead
 
 
 def test_duplicates_are_usual_with_several_pathways() -> None:
