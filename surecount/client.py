@@ -225,15 +225,15 @@ class Client:
         self,
         *,
         reason: str | Collection[str] = (),
-        limit: int = 20,
+        limit: int | None = None,
         with_settled: bool = False,
         since: str | datetime | None = None,
         until: str | datetime | None = None,
     ) -> list[dict[str, Any]]:
-        """List the newest open rejects, the newest last, each with its reason, origin, key, value and state."""
+        """List the open rejects, the newest last, each with its reason, origin, key, value and state."""
         from surecount.feed.rejects import listing
 
-        if limit < 1:
+        if limit is not None and limit < 1:
             raise SurecountError(f"limit = {limit}: out of range", "choose 1 or more")
         _, items = self._reject_items(reason, since, until)
         shown = (item for item in items if with_settled or item.is_open)

@@ -47,6 +47,7 @@ from surecount.operate.lifecycle.clusters import with_counted_past
 
 app = typer.Typer(no_args_is_help=True)
 
+_LISTED = 20
 _SHOWN_DETAIL = 80
 _SHOWN_KEY = 36
 _SHOWN_VALUE = 400
@@ -78,7 +79,7 @@ def list_(
             "--reason", metavar="REASON", help="Show only this reason; repeatable.", autocompletion=_known_reasons
         ),
     ] = None,
-    limit: Annotated[int, typer.Option(min=1, help="Show this many rejects.")] = 20,
+    limit: Annotated[int | None, typer.Option(min=1, help="Show this many; default: 20, with --json all.")] = None,
     with_settled: _All = False,
     since: _Since = None,
     until: _Until = None,
@@ -95,6 +96,8 @@ def list_(
     """
     loaded = followed(_load(pipeline, directory, flink))
     items = _items(loaded, _selection(loaded, since, until, reason), directory, flink)
+    if limit is None and not as_json:
+        limit = _LISTED
     found = listing.newest((item for item in items if with_settled or item.is_open), limit)
     documents = _documents(loaded, [item.reject for item in found])
     if as_json:

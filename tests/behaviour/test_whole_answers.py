@@ -68,6 +68,16 @@ def test_a_cut_list_of_adjustments_is_never_complete(owner):
         assert "the list is cut" in page["notes"][0]
 
 
+def test_json_and_python_have_all_rejects(owner):
+    for _ in range(25):
+        owner.run.produce("shop.in", "no JSON")
+    assert owner.cluster.settle()
+
+    assert len(owner.run.attempt("rejects list", "--json").out.splitlines()) == len(client_of(owner).rejects()) == 25
+    assert len(owner.run.attempt("rejects list", "--json", "--limit", 3).out.splitlines()) == 3
+    assert owner.command("rejects list").count("no JSON") == 20
+
+
 def test_json_and_python_have_all_differences(owner):
     send_many(owner)
     owner.skip_to("2025-02-03")

@@ -36,12 +36,14 @@ def items_of(
         on_note(f"some of the open rejects may be settled: {doubt}")
 
 
-def newest(items: Iterable[Item], limit: int) -> list[Item]:
-    """Return the newest rejects, the newest last."""
+def newest(items: Iterable[Item], limit: int | None) -> list[Item]:
+    """Return the newest rejects, or all, the newest last."""
 
     def age(item: Item) -> tuple[int, int, int]:
         return item.reject.written_ms, item.reject.partition, item.reject.offset
 
+    if limit is None:
+        return sorted(items, key=age)
     return heapq.nlargest(limit, items, key=age)[::-1]
 
 
