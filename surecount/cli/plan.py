@@ -104,7 +104,8 @@ def _retention(pipeline: Pipeline) -> dict[str, str]:
 
 def _settings(pipeline: Pipeline) -> dict[str, str]:
     """The values of the settings that say how long and how far events count, whether or not the file states them."""
-    source, values = pipeline.source, {}
+    source = pipeline.source
+    values: dict[str, str] = {}
     if pipeline.deduplicates:
         values["deduplicate"] = source.deduplicate
     values["horizon"] = format_duration(source.horizon)
