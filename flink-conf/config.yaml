@@ -67,8 +67,8 @@ web.submit.enable: false
 # Flink always sends this header. Its default allows every web page to read the answers; no page has this origin.
 web.access-control-allow-origin: none
 
-# Each process serves its metrics to Prometheus, at the first free port of the range. It listens on all interfaces, and
-# Flink has no setting for that: see docs/guides/monitoring.md. A local stack leaves these lines out, except with --monitoring.
+# Each process serves its metrics to Prometheus, at the first free port of the range. Flink has no setting for the
+# address. A local stack keeps it on loopback, and leaves these lines out without --monitoring.
 metrics.reporter.prom.factory.class: org.apache.flink.metrics.prometheus.PrometheusReporterFactory
 metrics.reporter.prom.port: 9249-9260
 # Keep the dots of names such as shop.aggregate in labels.

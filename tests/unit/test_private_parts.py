@@ -44,6 +44,7 @@ def test_only_internals_java_uses_reflection():
     assert users == {
         "Internals.java",
         "EnvironmentLog.java",  # calls a public method of log4j, if it is there
+        "Loopback.java",  # calls the public main method of the class that its command names
         "EndingEnumerator.java",  # a proxy of a public interface, whose methods differ among Flink's versions
     }
 

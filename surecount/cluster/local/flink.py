@@ -2,7 +2,7 @@
 
 Flink's own start scripts run three JVMs to read the configuration before each process, also at every restart. Here,
 Flink's class ``BashJavaUtils`` derives the memory settings once for each ``up``. The resulting commands are those of
-the scripts.
+the scripts, but for ``Loopback.java``.
 """
 
 from __future__ import annotations
@@ -33,6 +33,8 @@ _RESULT = "BASH_JAVA_UTILS_EXEC_RESULT:"
 _JVM_OPTIONS = "env.java.opts.all"
 _TASKMANAGER_OPTIONS = "env.java.opts.taskmanager"
 _REPORTER = "metrics.reporter.prom."
+_ON_LOOPBACK = "surecount.Loopback"
+"""Runs a main class. It keeps the servers on loopback that have no setting for their address."""
 _CLIENT = Path(__file__).with_name("client")
 
 
@@ -290,7 +292,7 @@ def _process(
         "-Dconsole.log.level=OFF",
         f"-Dlog4j.configuration={logging}",
         f"-Dlog4j.configurationFile={logging}",
-        *("-classpath", _classpath(layout), main),
+        *("-classpath", _classpath(layout), _ON_LOOPBACK, main),
         *arguments,
         *("-D", f"io.tmp.dirs={scratch}"),
     ]

@@ -149,7 +149,6 @@ def _flink(
     own_ports = {name: flink.reporter_port(port) for name, port in reporters.items()}
     for fixed in (own, *own_ports.values()):
         _refuse_fixed(request.flink_settings, fixed)
-    # The reporter listens on all interfaces, so a stack has it only with --monitoring.
     flink.write_conf(layout, {**request.flink_settings, **own}, reporter=bool(reporters))
     python_workers.write_command(layout)
     jm_resources = pool.submit(flink.derive_resources, java, layout, "JM")

@@ -20,6 +20,7 @@ from surecount.cluster.local import kafka, processes
 from surecount.cluster.local.spec import ProcessSpec
 from surecount.cluster.local.stack import Stack, StackRunsError
 from surecount.errors import SurecountError
+from tests.support.sockets import LOOPBACK, listening_addresses
 from tests.support.terminal import invoke
 
 NAMES = {"supervisor", "kafka-1", "jobmanager", "taskmanager-1"}
@@ -63,14 +64,7 @@ def test_up_starts_every_process(stack: Stack) -> None:
 
 
 def test_servers_listen_on_the_loopback_interface_only(stack: Stack) -> None:
-    listening = [
-        connection.laddr.ip
-        for pid in stack.processes().values()
-        for connection in psutil.Process(pid).net_connections(kind="tcp")
-        if connection.status == psutil.CONN_LISTEN
-    ]
-    assert len(listening) >= 6
-    assert set(listening) <= {"127.0.0.1", "::1", "::ffff:127.0.0.1"}
+    assert listening_addresses(stack) <= LOOPBACK
 
 
 def test_processes_write_only_into_the_stacks_folder(stack: Stack) -> None:

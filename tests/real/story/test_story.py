@@ -9,6 +9,7 @@ from collections import Counter
 from surecount._util.waiting import wait_until
 from tests.support.commands import run_command, run_for
 from tests.support.pipelines import results, wait_for_checkpoint
+from tests.support.sockets import LOOPBACK, listening_addresses
 
 PIPELINE = """
 [source]
@@ -46,6 +47,8 @@ def test_each_event_counts_once_through_a_kill_a_savepoint_and_a_restore(make):
     send(EVENTS[:300])
     run_for(run, "submit")
     wait_for_checkpoint(run, len(sent))
+    # Only now has a Python worker made the TaskManager open its gRPC ports.
+    assert listening_addresses(run.stack) <= LOOPBACK
 
     send(EVENTS[200:600])
     os.kill(run.stack.taskmanagers()["taskmanager-1"], signal.SIGKILL)

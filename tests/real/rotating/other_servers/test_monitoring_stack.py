@@ -27,6 +27,7 @@ from tests.support.flink_metrics import FLINK_METRICS, OCCASIONAL_METRICS
 from tests.support.installed import needs_prometheus
 from tests.support.marked import marked_environment, processes_of
 from tests.support.pipelines import PIPELINE, Load, Running, running_stack
+from tests.support.sockets import LOOPBACK, listening_addresses
 
 pytestmark = needs_prometheus
 
@@ -139,6 +140,7 @@ def test_prometheus_and_alertmanager_are_restarted_and_listen_on_loopback_only(s
             if one.status == psutil.CONN_LISTEN or not one.raddr
         ]
         assert listening == ["127.0.0.1"], name
+    assert listening_addresses(stack) <= LOOPBACK  # with Flink's reporters
     os.kill(found["prometheus"], signal.SIGKILL)
     wait_until(lambda: stack.processes().get("prometheus", found["prometheus"]) != found["prometheus"], 30, "a restart")
     wait_until(lambda: stack.status().ok, 60, "a healthy stack", seen=lambda: stack.status().problems)

@@ -82,7 +82,6 @@ def test_prometheus_reads_each_flink_process_at_its_own_port(prepared: tuple[Lay
 
 
 def test_without_monitoring_flink_opens_no_port_for_prometheus(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The port would be open on all interfaces."""
     layout, stack = prepare_without_java(tmp_path, monkeypatch, None, **{"metrics.reporter.jmx.port": "1"})
     text = (layout.conf / "config.yaml").read_text()
     assert [line for line in text.splitlines() if line.startswith("metrics.")] == ["metrics.reporter.jmx.port: 1"]
