@@ -40,8 +40,11 @@ class RefusedError(DeniedError):
     """The cluster answers, but refuses this client. Retrying is no use."""
 
 
-class LoginError(RefusedError):
-    """The cluster or the token server refuses the login, or is not trusted. That may pass while secrets rotate."""
+class LoginError(SurecountError):
+    """The cluster or the token server refuses the login, or is not trusted. That may pass while secrets rotate.
+
+    It is no DeniedError, since nothing may go on without a login as it does without one right.
+    """
 
 
 def error_of(problem: Problem) -> LoginError | NoBrokerError:

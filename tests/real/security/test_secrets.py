@@ -45,7 +45,7 @@ from surecount.cluster.flink.rest import Flink
 from surecount.cluster.flink.transactions import ask
 from surecount.cluster.kafka import clients, consumer_groups, topics
 from surecount.cluster.kafka.admin import Admin
-from surecount.cluster.kafka.refusals import NoBrokerError, RefusedError
+from surecount.cluster.kafka.refusals import LoginError, NoBrokerError
 from surecount.cluster.local import secure
 from surecount.cluster.local.layout import Layout
 from surecount.cluster.local.spec import load_stack
@@ -318,13 +318,13 @@ def test_an_error_names_why_there_is_no_login(stack: Stack, tokens: TokenServer,
     (tmp_path / "wrong").write_text("wrong")
     wrong = tokens.client(stack, oauth.USER, client_secret_file=str(tmp_path / "wrong"))
     refusal = r"the token server at \S+ refuses the client surecount: HTTP 401 \(invalid_client\)"
-    with pytest.raises(RefusedError, match=refusal):
+    with pytest.raises(LoginError, match=refusal):
         Admin(wrong).metadata()
     with pytest.raises(SurecountError, match=refusal):
         ask(wrong, stack.flink_env())
-    with pytest.raises(RefusedError, match=r"the token server at \S+ is not trusted"):
+    with pytest.raises(LoginError, match=r"the token server at \S+ is not trusted"):
         Admin(tokens.client(stack, oauth.USER, token_ca_file=None)).metadata()
-    with pytest.raises(RefusedError, match=r"refuses the login of User:surecount: .*invalid_token"):
+    with pytest.raises(LoginError, match=r"refuses the login of User:surecount: .*invalid_token"):
         Admin(tokens.client(stack, oauth.USER, scope="another")).metadata()
     with tokens.down(), pytest.raises(NoBrokerError, match=r"the token server at \S+ does not answer: Connection ref"):
         Admin(tokens.client(stack, oauth.USER)).metadata()

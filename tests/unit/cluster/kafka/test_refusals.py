@@ -14,7 +14,7 @@ import pytest
 from confluent_kafka import KafkaError
 
 from surecount.cluster.kafka.admin import Admin
-from surecount.cluster.kafka.refusals import RefusedError, connection_refusal, lacks_right, mend_of, unauthorized
+from surecount.cluster.kafka.refusals import LoginError, connection_refusal, lacks_right, mend_of, unauthorized
 from surecount.cluster.kafka.rights import Right, principal
 from surecount.cluster.local import secure
 from surecount.errors import SurecountError
@@ -101,7 +101,7 @@ def _of_tls(trusted: Path, address: str) -> tuple[Kafka, list[KafkaError]]:
 def test_a_command_reports_an_expired_certificate_at_once(authority: Path) -> None:
     with _server(authority, "expired") as address:
         began = time.monotonic()
-        with pytest.raises(RefusedError, match="certificate has expired"):
+        with pytest.raises(LoginError, match="certificate has expired"):
             Admin(_of_tls(authority / "ca.pem", address)[0]).metadata()
     assert time.monotonic() - began < 8  # the second attempt alone would take 8 s
 

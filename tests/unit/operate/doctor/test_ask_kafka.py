@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from surecount.cluster.kafka.refusals import RefusedError
+from surecount.cluster.kafka.refusals import LoginError, RefusedError
 from surecount.errors import SurecountError
 from surecount.operate.doctor.ask_kafka import clusters, or_unknown
 from surecount.operate.doctor.facts import Broken, Hidden
@@ -25,3 +25,10 @@ def test_a_refusal_makes_a_fact_unknown_an_error_makes_it_broken_and_a_bug_is_no
     assert or_unknown(lambda: fail(SurecountError("404"))) == Broken("404")
     with pytest.raises(KeyError):
         or_unknown(lambda: fail(KeyError()))
+
+
+def test_a_failed_login_is_not_taken_for_a_lacking_right():
+    def log_in():
+        raise LoginError("wrong password", "correct it")
+
+    assert or_unknown(log_in) == Broken("wrong password")
