@@ -75,6 +75,7 @@ soak: setup ## new seeds, hundreds of kills of spools, views and their servers, 
 	$(if $(ARGS),,@$(BIN)/python -m pytest tests/unit tests/real/no_server -q -n auto --hypothesis-seed $$SURECOUNT_SEED)
 	$(if $(ARGS),,@$(BIN)/python -m tests.simulation.histories $$SURECOUNT_SEED-$$((SURECOUNT_SEED + 299)))
 	$(if $(ARGS),,@$(BIN)/python -m tests.simulation.invoices pairs --processes 0)
+	$(if $(ARGS),,@$(BIN)/python -m tests.simulation.invoices team 1-300 --processes 0)
 
 test-containers: $(TOOLS) ## build the image and run docker-compose.yml, with Docker or else Podman; part of the soak
 	@$(BIN)/python -m pytest tests/containers -m soak -v -x --durations 0 $(ARGS)

@@ -11,6 +11,7 @@ from tests.simulation.invoices.losses import BREAK_THE_TRUTH
 from tests.simulation.invoices.planted import FINDERS
 from tests.simulation.invoices.rules import DEPLOYED, MODES
 from tests.simulation.invoices.running import History
+from tests.simulation.invoices.team import plans as team_plans
 from tests.simulation.invoices.team.files import TEAMS
 from tests.simulation.invoices.team.life import MOMENTS
 
@@ -61,8 +62,8 @@ def singles(mode: str) -> list[History]:
 
 
 def of_ci() -> list[History]:
-    """All singles inline, those of the other modes that take other ways, and the histories that once failed."""
-    histories = {*singles("inline")}
+    """All singles inline and of the team, those of other modes that take other ways, and those that once failed."""
+    histories = {*singles("inline"), *map(team_plans.alone, team_plans.ALONE)}
     for line in (*FINDERS.values(), *_FURTHER):
         mode, *moments = line.split()
         histories.add(History(mode, tuple(moments)))

@@ -38,6 +38,7 @@ class TeamLife:
 
     def begin(self) -> None:
         self._wait_until(self._noon(1))
+        self.owner.run("check", FILE)
         self.owner.run("topics", FILE, "--apply")
 
     def act(self, moment: str) -> None:
@@ -68,6 +69,7 @@ class TeamLife:
             self._live_until(2)
         elif self._moments_done % MOMENTS == 1:
             self._live_until(3)
+            self.owner.ask_doctor()
             self.owner.bill(until=f"{self._noon(1):%Y-%m}")
         else:
             self._live_until(4)

@@ -48,6 +48,11 @@ class Scripts(Terminal):
         if not self.may_be_refused and self.annoyance is None:
             self.annoyance = Fault(f"{what} without a cause", message)
 
+    def ask_doctor(self) -> None:
+        for check in self.run("doctor", FILE, "--json").json():
+            if check["state"] == "warn":
+                self.note_complaint("doctor warns", json.dumps(check))
+
     def replay(self) -> None:
         """Replay the rejects, also those that were too old."""
         self.run("rejects", "replay", FILE)
