@@ -138,7 +138,10 @@ _SINGLE = (
     ),
     Drill(
         "a producer sends 20,000 records that are no JSON", records.poison,
-        (Expected("SurecountSharesJump", "storage", {**_JOB, "kind": "rejected"}, ends_after_s=330),),
+        (
+            Expected("SurecountSharesJump", "storage", {**_JOB, "kind": "rejected"}, ends_after_s=330),
+            Expected("SurecountRejectsOpen", "storage", after_s=60, ends_after_s=120),
+        ),
     ),
     Drill(
         "records come faster than a slow decode function takes them", jobs.slow,

@@ -10,6 +10,8 @@ from benchmarks.drills.clock import AHEAD_S, PIPELINE, end_taskmanager
 from benchmarks.drills.scene import Scene
 from benchmarks.drills.traffic import producer
 from surecount.engine.fields.times import to_rfc3339
+from surecount.feed.rejects.dismiss import dismiss
+from surecount.feed.rejects.open_items import Selection
 
 _BACK_S = -1_200
 _POISON = 20_000
@@ -50,6 +52,7 @@ def poison(scene: Scene) -> Iterator[None]:
         wrong.produce(pipeline.source.topics[0], b"no JSON", partition=number % 2)
     wrong.flush(30)
     yield
+    dismiss(pipeline, Selection(), "a drill")
 
 
 @contextmanager

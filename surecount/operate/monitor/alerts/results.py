@@ -68,6 +68,13 @@ def alerts(pipeline: Pipeline) -> list[Alert]:
             f"{name}: {SHARE} of the records that {JOB} read in the last 5 minutes are {KIND}",
         ),
         Alert(
+            "SurecountRejectsOpen",
+            "ticket",
+            f"{select(pipeline, catalog.OPEN_REJECTS)} > 0",
+            60 * MINUTE_MS,
+            f"{name}: {VALUE} rejects are open, so their periods cannot be closed",
+        ),
+        Alert(
             "SurecountFallsBehind",
             "ticket",
             f"{pending} > ignoring (kind) {select(pipeline, catalog.RECENT, kind=flows.RECORDS)}\n"

@@ -23,6 +23,7 @@ from tests.support.promtool import (
     HEADROOM,
     HEALTHY,
     LEADERLESS,
+    OPEN_REJECTS,
     PENDING,
     RESTARTS,
     RUNS,
@@ -70,6 +71,7 @@ FAULTS: dict[str, dict[str, str]] = {
     "SurecountWindowsWait": {check("watermarks"): FAILS},
     "SurecountWatermarkInFuture": {WATERMARK: "-5+60x29 9000+60x90", check("watermarks"): FAILS},
     "SurecountSharesJump": {recent("rejected"): "10x29 400x90", check("shares"): FAILS},
+    "SurecountRejectsOpen": {OPEN_REJECTS: STARTS},
     "SurecountFallsBehind": {PENDING: "40x29 40+1000x90"},
     "SurecountBooksDoNotBalance": {DIFFERENCES: FAILS},
     # The monitor, backups and the doctor's checks
