@@ -29,7 +29,7 @@ REJECTED = "rejected as "
 MORE_EVENTS = "more events"
 
 _SCHEMA = pa.schema({"time": pa.int64(), "pathway": pa.string(), "account": pa.string(), "number": pa.int64()})
-EMPTY = _SCHEMA.empty_table()
+EMPTY = pa.Table.from_batches([], _SCHEMA)  # empty_table() would import pandas
 
 
 def filtered_in(aggregate: int) -> str:
