@@ -215,7 +215,7 @@ class Client:
         return [row.to_dict() for row in diagnose(self._pipeline, flink, environment, accept)]
 
     def journal(self) -> list[dict[str, Any]]:
-        """List recounts, voids and closed periods, the oldest first, as ``surecount journal --json`` does."""
+        """List recounts, voids, dismissals and closed periods, the oldest first, like ``surecount journal --json``."""
         from surecount.history.journal.entries import to_dict
         from surecount.history.journal.reading import read_journal
 

@@ -61,7 +61,7 @@ COMMANDS = {
     "periods": ("periods.app", "List, export and verify the statements of closed periods."),
     "demo": ("demo.demo", "Run an example: submit, generate, kill -9, audit."),
     "snapshots": ("snapshots.app", "List and prune savepoints and checkpoints."),
-    "journal": ("journal.journal", "List recounts, voids and closed periods: when, who, why and what."),
+    "journal": ("journal.journal", "List recounts, voids, dismissals and closed periods: when, who, why and what."),
     "rejects": ("rejects.app", "List, count, replay and dismiss rejected records."),
 }
 """Each command's function or :class:`typer.Typer` in ``surecount.cli``, and the first line of its help."""

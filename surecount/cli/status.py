@@ -28,7 +28,7 @@ from surecount.operate.doctor.hiccups import confirmed
 
 _ENDED = ("FINISHED", "CANCELED", "FAILED")
 _ENDED_LISTED = 3
-_UNKNOWN_REJECTS = {"total": None, "by_reason": {}, "exact": False}
+_UNKNOWN_REJECTS: dict[str, object] = {"total": None, "by_reason": {}, "exact": False}
 _STYLES = {"running": "green", "dead": "red", "RUNNING": "green", "FINISHED": "green", "FAILED": "red", "down": "red"}
 
 

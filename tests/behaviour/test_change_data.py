@@ -38,4 +38,4 @@ def test_the_guide_bills_each_row_once(tmp_path):
 
     assert plan.warnings(run.pipeline) == []
     file.write_text(file.read_text().replace(', zone = "America/New_York"', ""))
-    assert "after.issued_on is a date" in "".join(plan.warnings(config.load(file)))
+    assert config.load(file).spec().event_time == run.pipeline.spec().event_time

@@ -149,6 +149,7 @@ def test_each_command_runs_and_the_totals_are_right(tmp_path: Path, has_ids: boo
         daily = shop.do("query", "daily", *first_day, "--all", "--json").json()["rows"]
         billed = [event for event in shop.events.values() if event["ts"] < START_MS + DAY]
         assert sum(row["count"] for row in daily) == len(billed)
+        shop.do("rejects dismiss", "--reason", "not_json", "--note", "no events", "--yes")
         shop.do("close", *first_day, "--name", "first")
         explained = shop.do("explain", "hourly", "--key", "who=a", *first_day, "--json").json()
         assert explained["written"]["count"] == sum(event["who"] == "a" for event in billed)

@@ -77,7 +77,8 @@ def test_a_plan_that_once_failed(plan):
     assert not outcome.fault, outcome
 
 
-def test_a_replay_sends_an_event_that_is_weeks_after_the_deleted_records_of_a_recount():
+def test_a_replay_withholds_an_event_if_retention_does_not_explain_what_a_recounted_topic_lacks():
+    """The topic's first record is weeks younger than retention would leave, so somebody may have deleted more."""
     steps = (
         *(Step("days", 417, days=33), Step("days", 970, days=20), Step("upgrade", 349), Step("recount", 604)),
         *(Step("days", 228, days=33), Step("old", 146), Step("replay", 763), Step("query")),
@@ -85,7 +86,8 @@ def test_a_replay_sends_an_event_that_is_weeks_after_the_deleted_records_of_a_re
     rules = Rules(zone="Europe/Berlin", retention_days=70)
     deleting, keeping = (simulate(Plan(2693445497, its, steps)) for its in (rules, replace(rules, retention_days=None)))
     assert not deleting.fault, deleting
-    assert without_timing(deleting.answers) == without_timing(keeping.answers) != []
+    assert not keeping.fault, keeping
+    assert deleting.counts["rejects replay: exit code 1"] == keeping.counts["rejects replay: exit code 0"] == 1
 
 
 @pytest.mark.parametrize("kill_seed", [200, 201])

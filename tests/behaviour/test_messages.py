@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from tests.simulation.meter import JANUARY, Meter
+from tests.simulation.meter import FORGETS, JANUARY, Meter
 from tests.simulation.owner import REBUILD
 
 IN_BERLIN = 'zone = "Europe/Berlin"\nrunning = "10 s"\n[topics]\nretention = "400 d"\n'
@@ -16,7 +16,9 @@ NEW_YEAR, FEBRUARY_FIRST = "2025-01-01T00:00:00+01:00", "2025-02-01T00:00:00+01:
 
 def berlin(simulate):
     return Meter(
-        lambda toml: simulate(toml.replace('window = "1 d"', 'window = "1 d"\nzone = "Europe/Berlin"')), IN_BERLIN
+        lambda toml: simulate(toml.replace('window = "1 d"', 'window = "1 d"\nzone = "Europe/Berlin"')),
+        IN_BERLIN,
+        source=FORGETS,
     )
 
 

@@ -4,11 +4,12 @@ import math
 
 import pytest
 
-from tests.simulation.owner import REBUILD, Owner
+from tests.simulation.meter import FORGETS
+from tests.simulation.owner import INLINE, REBUILD, Owner
 
 
 def test_what_differs_from_a_statement_becomes_its_adjustments(simulate):
-    owner = Owner(simulate)
+    owner = Owner(simulate, f"{INLINE}\n{FORGETS}")
     owner.edit('"3 d"', '"30 d"')
     owner.send(50, at="2025-01-31")
     owner.edit('one_of = ["live"] }', 'one_of = ["live"] }, { field = "amount", min = 2 }')

@@ -194,7 +194,7 @@ CONNECT_JSON = [
 def test_the_decimals_of_connect_in_json():
     values = [json.dumps({"n": one}).encode() for one, _ in CONNECT_JSON]
     assert read(of("json", sums=[{"field": "n", "base64": True, **CENTS}]), values) == [one for _, one in CONNECT_JSON]
-    assert read(drafted(values[4:6]), values[4:6]) == [(123_400,), (1_234,)]
+    assert read(drafted(values[4:6]), values[4:6]) == [(1_234_000_000,), (12_340_000,)]  # a draft has 7 places
 
 
 def with_schema(scale, *, is_first=True, n="BNI="):

@@ -68,5 +68,5 @@ class Content:
         """Read what ``dataclasses.asdict`` has written. Raises ValueError, TypeError or KeyError."""
         content = cls(int(stored["records"]), int(stored["crc"]), tuple(map(str, stored["samples"])))
         if content.records < 0 or len(content.samples) != content.records.bit_length():
-            raise ValueError(f"{content.records} records and {len(content.samples)} samples")
+            raise ValueError("the samples do not fit the number of records")
         return content

@@ -76,7 +76,7 @@ def test_the_metrics_of_a_journal():
     found = samples(replace(FACTS, **having(*entries)))
     assert {(metric.name.removeprefix("surecount_"), *labels): value for metric, labels, value in found} == {
         ("journal_entries", "recount"): 1, ("journal_entries", "void"): 2, ("journal_entries", "close"): 1,
-        ("journal_entries", "rebuild"): 0,
+        ("journal_entries", "rebuild"): 0, ("journal_entries", "dismiss"): 0, ("journal_entries", "withhold"): 0,
         ("journal_timestamp_seconds",): 1_790_000_004.5, ("adjustments", "recount"): 4, ("adjustments", "void"): 3,
         ("adjusted_records", "a"): -2, ("voided_records",): 3, ("closed_periods",): 1,
         ("unsettled_windows", "a"): 3, ("left_open_windows", "a"): 4,
