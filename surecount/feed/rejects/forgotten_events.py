@@ -38,10 +38,10 @@ def remembered_from_ms(pipeline: Pipeline, history: History) -> int:
 
     A longer ``remember`` brings no id back. So each earlier configuration counts, as of the time when it was replaced.
     """
-    now_ms: int = clock.now_ms()
+    now_ms = clock.now_ms()
     versions = history.get(pipeline.reading_job.short_name, NO_PAST).versions
     if not versions or not all(version.is_recorded for version in versions):
-        return now_ms + pipeline.source.max_ahead - pipeline.source.horizon
+        return int(now_ms + pipeline.source.max_ahead - pipeline.source.horizon)
     ends_ms = [*(version.began_ms or now_ms for version in versions[1:]), now_ms]
     limits: list[int] = []
     for version, end_ms in zip(versions, ends_ms, strict=True):

@@ -41,7 +41,12 @@ from surecount.model.spec import MAX_EVENT_TIME_MS, Aggregate
 _TABLES = """
 PRAGMA journal_mode = OFF;
 CREATE TABLE items (reject PRIMARY KEY, state, times, lacking, dismissal, digest, content) WITHOUT ROWID;
-CREATE INDEX by_digest ON items (digest);
+CREATE TABLE copies (reject, content);
+"""
+_KEEP_ONE_OF_A_RECORD = """
+UPDATE items SET state = :replayed, dismissal = NULL WHERE state IN (:open, :dismissed) AND reject NOT IN (
+    SELECT max(reject) FROM items WHERE state IN (:open, :dismissed) GROUP BY digest
+)
 """
 
 
@@ -136,6 +141,7 @@ class OpenItems:
                 self._add(database, part, selection)
             if not database.execute("SELECT 1 FROM items").fetchone():
                 return
+            _settle_repeated(database)
             # 2. What only the source topics tell. They are read for the rejects that are still open.
             if self._searches and _has_open(database):
                 with self._or_doubt():
@@ -163,10 +169,8 @@ class OpenItems:
         self._recounted.begin_part(part)
         for reject, times in zip(part, self._times_of(part, selection), strict=True):
             digest, content = digest_of(reject), content_of(reject)
-            # A record that fails again is one open item: its newest reject.
-            database.execute("UPDATE items SET state = ?, dismissal = NULL WHERE digest = ?", (State.REPLAYED, digest))
-            for position in replayed_positions(reject):
-                _settle_copied(database, position, content)
+            for position in {*replayed_positions(reject)} - {reject.position}:
+                database.execute("INSERT INTO copies VALUES (?, ?)", (position, content))
             if not (windows := self._windows(times, selection)):
                 continue
             lacking = [window for window in windows if not self._is_recounted_in(window, reject)]
@@ -316,6 +320,14 @@ def _is_open(database: sqlite3.Connection, reject: Reject) -> bool:
 
 def _settle(database: sqlite3.Connection, reject: Reject, state: State) -> None:
     database.execute("UPDATE items SET state = ? WHERE reject = ?", (state, reject.position))
+
+
+def _settle_repeated(database: sqlite3.Connection) -> None:
+    """A record that fails again is one item. Its rejects may be in any partitions, so their order tells nothing."""
+    for position, content in database.execute("SELECT reject, content FROM copies"):
+        _settle_copied(database, position, content)
+    states = {"replayed": State.REPLAYED, "open": State.OPEN, "dismissed": State.DISMISSED}
+    database.execute(_KEEP_ONE_OF_A_RECORD, states)
 
 
 def _settle_copied(database: sqlite3.Connection, position: str, content: bytes) -> int:

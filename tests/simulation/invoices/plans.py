@@ -22,6 +22,7 @@ _DEPLOYED_MOMENTS = ("none rehearsal", "none state.older", "none storage.deleted
 _FURTHER = (
     *(f"{mode} none {action}" for mode in MODES for action in (NOTHING, "rehearsal", "kafka.moved")),
     *(f"ingest none {action}" for kind in ("dropped_gone", "dropped_end", "dropped_offsets") for action in KINDS[kind]),
+    "team none none none types.float replay none",
     "inline none calendar.anchor",
     "no_voids none journal_gone.deleted",
     "no_voids none kafka_start.little",
