@@ -112,7 +112,9 @@ class Shop:
 
     def get(self, command: str, path: str) -> Any:
         """Ask a server for JSON, and keep the answer."""
-        answer = requests.get(self.url(command) + path, timeout=WAIT_S)
+        url, token = self.url(command), self.folder / "shop.token"
+        headers = {"Authorization": f"Bearer {token.read_text().strip()}"} if token.exists() else {}
+        answer = requests.get(url + path, headers=headers, timeout=WAIT_S)
         self.printed[f"{command} GET {path}"] = answer.json()
         return answer.json()
 
