@@ -52,11 +52,12 @@ FINDERS = {
         0, replace(_IDS, remembers=True), 2, 20, _WIDENS_THE_FILTER, "recount_all", Step("rebuild", 3)
     ),
     "rebuild_trusts_old_replays": Plan(
-        1,
+        5,
         replace(_IDS, zone="Europe/Berlin"),
         (
             Step("days", 534, 20),
             Step("old", 3),
+            Step("old", 5),
             Step("replay", 469),
             Step("days", 966, 33),
             Step("rebuild", 3),
