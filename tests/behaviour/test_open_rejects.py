@@ -197,7 +197,7 @@ def test_a_tally_reads_only_so_much_and_says_what_it_has_left(simulate, monkeypa
     owner.world.advance(60_000)
     with mock.patch.object(tally.threading, "Thread"):
         assert str(tallies.now(journal)) == "9 open rejects"
-        with mock.patch.object(tally, "OpenItems", side_effect=AssertionError("nothing has changed")):
+        with mock.patch.object(tally.Tallies, "_items", side_effect=AssertionError("nothing has changed")):
             assert tallies.now(journal).total == 9
 
     monkeypatch.setattr(tally, "MAX_REJECTS", 6)

@@ -8,9 +8,10 @@ from __future__ import annotations
 
 import threading
 from collections import Counter
+from collections.abc import Iterator
 from contextlib import closing, suppress
 from dataclasses import dataclass, field
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from surecount._util import clock
 from surecount._util.wording import plural
@@ -18,13 +19,15 @@ from surecount.cluster.kafka import topics
 from surecount.cluster.kafka.patterns import reads
 from surecount.cluster.kafka.ranges import Ranges
 from surecount.errors import SurecountError
-from surecount.feed.rejects.open_items import OpenItems, Selection
 from surecount.feed.rejects.reading import committed_ranges
 from surecount.history.journal.log import Journal
 from surecount.history.log import KafkaLog
 from surecount.history.scope import Scope, since
 from surecount.model.config import Pipeline
 from surecount.model.spec import FOREVER
+
+if TYPE_CHECKING:
+    from surecount.feed.rejects.open_items import Item
 
 MAX_REJECTS = 20_000
 """A look reads so many offsets of the rejects topic."""
@@ -99,19 +102,26 @@ class Tallies:
         if not reasons:
             return Tally(has_older=has_older)
         if self._decodes and self._search_size(oldest_ms) <= MAX_SEARCHED:
-            items = OpenItems(self.pipeline, journal, ranges=ranges)
-            counts = Counter(item.reject.reason for item in items.of(Selection()) if item.is_open)
-            return Tally(dict(sorted(counts.items())), bool(items.doubts), has_older)
+            items, doubts = self._items(journal, ranges, searches=True)
+            counts = Counter(item.reject.reason for item in items if item.is_open)
+            return Tally(dict(sorted(counts.items())), bool(doubts), has_older)
         self._search_later(journal, ranges)
         searched = self._searched
         counts = Counter(reason for position, reason in reasons.items() if searched.get(position, True))
         return Tally(dict(sorted(counts.items())), not reasons.keys() <= searched.keys(), has_older)
 
+    def _items(self, journal: Journal, ranges: Ranges, *, searches: bool) -> tuple[Iterator[Item], list[str]]:
+        """The rejects, and the doubts that reading them fills in. The decoder is loaded only now, as that is slow."""
+        from surecount.feed.rejects.open_items import OpenItems, Selection
+
+        items = OpenItems(self.pipeline, journal, searches=searches, decodes=self._decodes, ranges=ranges)
+        return items.of(Selection()), items.doubts
+
     def _open_without_search(self, journal: Journal, ranges: Ranges) -> tuple[dict[str, str], int]:
         """The reasons of the open rejects by position, and their oldest event time or Kafka timestamp."""
         reasons, oldest_ms = {}, FOREVER
-        items = OpenItems(self.pipeline, journal, searches=False, decodes=self._decodes, ranges=ranges)
-        for item in items.of(Selection()):
+        items, _ = self._items(journal, ranges, searches=False)
+        for item in items:
             if item.is_open:
                 reasons[item.reject.position] = item.reject.reason
                 oldest_ms = min(oldest_ms, *item.times, item.reject.number("timestamp") or 0)
@@ -132,7 +142,7 @@ class Tallies:
         began_s = clock.monotonic()
         try:
             with suppress(SurecountError):  # the tally then stays an upper limit
-                items = OpenItems(self.pipeline, journal, ranges=ranges).of(Selection())
+                items, _ = self._items(journal, ranges, searches=True)
                 self._searched = {item.reject.position: item.is_open for item in items}
         finally:
             ended_s = clock.monotonic()
