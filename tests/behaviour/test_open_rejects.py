@@ -205,6 +205,22 @@ def test_a_tally_reads_only_so_much_and_says_what_it_has_left(simulate, monkeypa
     assert found.has_older and 0 < found.total <= 6
 
 
+def test_a_dismissal_shows_at_once_even_after_a_slow_look(simulate):
+    owner = owner_of(simulate, INLINE)
+    owner.send(101)
+    pipeline = config.load(owner.run.file)
+    tallies, look = tally.Tallies(pipeline), tally.Tallies._look
+
+    def slow_look(*arguments):
+        owner.world.advance(60_000)
+        return look(*arguments)
+
+    with mock.patch.object(tally.Tallies, "_look", slow_look):
+        assert tallies.now(read_journal(pipeline)).total == 1
+    owner.command(*DISMISS)
+    assert tallies.now(read_journal(pipeline)).total == 0
+
+
 def test_after_a_rebuild_the_books_have_only_the_duplicates_that_were_sent(simulate):
     owner = owner_of(simulate, INLINE)
     for amount in range(101, 105):

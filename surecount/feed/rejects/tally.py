@@ -75,15 +75,20 @@ class Tallies:
         self.pipeline, self._stays, self._decodes = pipeline, stays, decodes
         self._last = Tally()
         self._seen: object = None
+        self._entries = 0
         self._looked_s = self._rested_s = self._search_rested_s = float("-inf")
         self._searched: dict[str, bool] = {}
         """By position, whether the last search in the background has found a reject open."""
 
     def now(self, journal: Journal) -> Tally:
-        """Return the tally. It looks again if something has changed, unless it still pauses. Raises SurecountError."""
+        """Return the tally. Raises SurecountError.
+
+        It looks again if something has changed, unless it still pauses. An entry of the journal ends the pause.
+        """
         began_s = clock.monotonic()
-        if began_s < self._rested_s:
+        if began_s < self._rested_s and len(journal.entries) == self._entries:
             return self._last
+        self._entries = len(journal.entries)
         kept = committed_ranges(self.pipeline)
         seen = kept, len(journal.entries)
         is_due = self._last.total > 0 and began_s >= self._looked_s + _AGAIN_S
