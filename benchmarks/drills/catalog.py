@@ -140,8 +140,9 @@ _SINGLE = (
         "a producer sends 20,000 records that are no JSON", records.poison,
         (
             Expected("SurecountSharesJump", "storage", {**_JOB, "kind": "rejected"}, ends_after_s=330),
-            Expected("SurecountRejectsOpen", "storage", after_s=60, ends_after_s=120),
+            Expected("SurecountRejectsOpen", "storage", after_s=120, ends_after_s=120),
         ),
+        settings="`checkpoint.interval` 2 min",
     ),
     Drill(
         "records come faster than a slow decode function takes them", jobs.slow,
