@@ -177,7 +177,7 @@ class Life:
             self._catch_up()
 
     def send_old_straggler(self) -> None:
-        """A new user comes after the job has forgotten the users of the month."""
+        """A new user comes weeks late. The job still has the users of a month, and no longer those of a day."""
         self.owner.may_be_refused = True
         if self.has_ended:
             self._travel(_noon(self.month + 1, 6))

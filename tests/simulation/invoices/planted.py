@@ -18,7 +18,7 @@ FINDERS = {
     "input": "no_voids raw_end.cut state.deleted",
     "rules": "no_voids sum.default none",
     "once": "inline none calendar.east.rebuilt",
-    "exact": "inline none late.straggler",
+    "exact": "inline calendar.window.rebuilt late.straggler",
     "continuous": "inline none rehearsal",
     "whole": "team none none none types.quoted none none",
 }
