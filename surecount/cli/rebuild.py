@@ -136,6 +136,7 @@ def _plan(plan: Plan, clocks: Clocks) -> Iterator[str]:
     pipeline = plan.pipeline
     names = ", ".join(job.name for job in pipeline.jobs)
     yield f"generation {pipeline.generation} of {pipeline.name} replaces generation {plan.old.generation}"
+    yield from (f"  {change}" for change in plan.changes)
     yield (
         f"  {'continues' if plan.is_begun else 'starts'} {names}, "
         f"for {plural(plan.offsets, 'offsets')} of the raw topics"

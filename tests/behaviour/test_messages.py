@@ -6,7 +6,7 @@ import re
 import pytest
 
 from tests.simulation.meter import FORGETS, JANUARY, Meter
-from tests.simulation.owner import REBUILD
+from tests.simulation.owner import REBUILD, Owner
 
 IN_BERLIN = 'zone = "Europe/Berlin"\nrunning = "10 s"\n[topics]\nretention = "400 d"\n'
 AWKWARD = re.compile(r"\+ -\d|(?<![\d,.])1 (rows|records|events|duplicates|windows|offsets|ids)\b|out 0 void")
@@ -127,3 +127,12 @@ def test_rescale_says_that_it_restarts_and_a_rebuild_names_no_absent_voids(simul
     meter.run.file.write_text("generation = 2\n" + meter.run.file.read_text())
     plan = meter.command("rebuild", "--reason", "a rehearsal", "--dry-run")
     assert "replaces generation 1" in plan and "keeps out" not in plan
+
+
+def test_the_plan_of_a_rebuild_shows_changed_settings_as_the_file_has_them(simulate):
+    owner = Owner(simulate, has_past=False)
+    owner.edit('one_of = ["live"]', 'prefix = "li"')
+    owner.set_generation(2)
+    plan = owner.command("rebuild", "--reason", "a test", "--dry-run")
+    [line] = [line.strip() for line in plan.splitlines() if "source." in line]
+    assert line == 'source.where: [{ field = "env", one_of = ["live"] }] → [{ field = "env", prefix = "li" }]'

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import json
 import textwrap
-from typing import Any
 
 from surecount._util.foreign_text import visible
 from surecount.feed.draft.columns import Column
 from surecount.feed.draft.guess import Draft, Table
 from surecount.feed.draft.sample import Sample
+from surecount.model.config.setting_changes import toml_value
 
 _WIDTH = 100
 _MOST_LISTED = 200
@@ -18,7 +17,11 @@ _MOST_LISTED = 200
 def pipeline_file(name: str, servers: str, sample: Sample, draft: Draft) -> str:
     """Return the TOML text, with remarks as comments and a list of the unused fields at its end."""
     options = f" Send such files with{sample.reading}." if str(sample.reading) else ""
-    lines = ["#:schema ./pipeline.schema.json", *_comment(f"Drafted from {sample}.{options}"), f"name = {_toml(name)}"]
+    lines = [
+        "#:schema ./pipeline.schema.json",
+        *_comment(f"Drafted from {sample}.{options}"),
+        f"name = {toml_value(name)}",
+    ]
     lines += _table("[kafka]", Table({"bootstrap_servers": servers}))
     lines += _table("[source]", draft.source)
     if sample.registry is not None:
@@ -54,9 +57,9 @@ def _table(head: str, table: Table) -> list[str]:
     lines = ["", head]
     for name, value in table.settings.items():
         lines += [line for remark in table.remarks.get(name, ()) for line in _comment(remark)]
-        line = f"{name} = {_toml(value)}"
+        line = f"{name} = {toml_value(value)}"
         if len(line) > _WIDTH and isinstance(value, list):
-            lines += [f"{name} = [", *(f"    {_toml(element)}," for element in value), "]"]
+            lines += [f"{name} = [", *(f"    {toml_value(element)}," for element in value), "]"]
         else:
             lines.append(line)
     return lines
@@ -65,11 +68,3 @@ def _table(head: str, table: Table) -> list[str]:
 def _comment(text: str) -> list[str]:
     """A line end in a name or a value must not end the comment."""
     return textwrap.wrap(visible(text), _WIDTH, initial_indent="# ", subsequent_indent="# ", break_on_hyphens=False)
-
-
-def _toml(value: Any) -> str:
-    if isinstance(value, dict):
-        return f"{{ {', '.join(f'{name} = {_toml(inner)}' for name, inner in value.items())} }}"
-    if isinstance(value, list):
-        return f"[{', '.join(map(_toml, value))}]"
-    return json.dumps(value, ensure_ascii=False)

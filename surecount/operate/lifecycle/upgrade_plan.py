@@ -2,24 +2,21 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass
-from operator import attrgetter
 from typing import Any
 
 from surecount._util.code_digests import Code
 from surecount.cluster.flink import placement_rules, zone_rules
 from surecount.cluster.flink.job_jars import SHIPPED, hashes
 from surecount.cluster.flink.launchers import CLUSTER
-from surecount.cluster.flink.run_ledger import Run, hash_of
+from surecount.cluster.flink.run_ledger import Run
 from surecount.engine.windowing.aggregate_changes import added_measures
 from surecount.history.defaults import continuing
 from surecount.history.evidence.rules import WINDOW, Rules
 from surecount.model.config import Job, Pipeline, format_duration
-from surecount.model.config.conditions import Condition
 from surecount.model.config.describe import field_text, window_text
-from surecount.model.config.stored import config_of
+from surecount.model.config.setting_changes import changed_settings, conditions_text, value_text
 from surecount.model.spec import MEASURE_KINDS, Aggregate, Field
 from surecount.operate.lifecycle.restore_rules import Refusal, refused_successor
 
@@ -132,7 +129,7 @@ def _aggregates(was: Pipeline, now: Pipeline) -> Iterator[str]:
         elif before[name] == after[name]:
             yield f"aggregate {name!r} is unchanged"
         else:
-            old, new = (_written(one.where) for side in (was, now) for one in side.aggregate if one.name == name)
+            old, new = (conditions_text(one.where) for side in (was, now) for one in side.aggregate if one.name == name)
             if before[name].where != after[name].where:
                 where = f"{new} reads a field in another way" if old == new else f"{old} → {new}"
                 yield f"aggregate {name!r}: where {where}; open windows keep what they have counted"
@@ -162,7 +159,7 @@ def _aggregate(was: Aggregate, now: Aggregate) -> Iterator[str]:
 def _running(was: Pipeline, now: Pipeline) -> Iterator[str]:
     before = {aggregate.name: aggregate.running for aggregate in was.aggregate}
     for aggregate in now.aggregate:
-        old, new = (_text(ms and format_duration(ms)) for ms in (before.get(aggregate.name), aggregate.running))
+        old, new = (value_text(ms and format_duration(ms)) for ms in (before.get(aggregate.name), aggregate.running))
         if old != new:
             yield f"aggregate {aggregate.name!r}: running {old} → {new}"
 
@@ -172,15 +169,7 @@ def _listed(fields: Iterable[Field]) -> str:
 
 
 def _settings(was: Pipeline, now: Pipeline) -> Iterator[str]:
-    before, after = dict(_flat(config_of(was))), dict(_flat(config_of(now)))
-    for name in sorted({*before, *after}):
-        if before.get(name) == after.get(name):
-            continue
-        if name in ("source.where", "source.check"):
-            old, new = (_written(attrgetter(name)(side)) for side in (was, now))
-        else:
-            old, new = _text(before.get(name)), _text(after.get(name))
-        yield f"{name}: {old} → {new}"
+    yield from changed_settings(was, now).values()
     old_zone, new_zone = (side.spec().event_time.date_zone for side in (was, now))
     if old_zone != new_zone and new_zone:
         yield f"an event time that is a date is read in {new_zone} from now on"
@@ -190,16 +179,6 @@ def _placement(pipeline: Pipeline, job: Job, run: Run) -> Iterator[str]:
     """To state the placement that a job has, or to leave it out, is no change."""
     if placement_rules.conflict(pipeline, job, run):
         yield f"state.placement: {run.placement} → {pipeline.state.placement}"
-
-
-def _written(conditions: Sequence[Condition]) -> str:
-    """Conditions as a pipeline file has them: ``[{ field = "type", equals = "prompt" }]``."""
-
-    def table(condition: Condition) -> str:
-        settings = condition.model_dump(mode="json", exclude_defaults=True).items()
-        return "{ " + ", ".join(f"{name} = {json.dumps(value, ensure_ascii=False)}" for name, value in settings) + " }"
-
-    return f"[{', '.join(map(table, conditions))}]" if conditions else "not set"
 
 
 def _remembered(was: Pipeline, now: Pipeline) -> Iterator[str]:
@@ -221,28 +200,12 @@ def _remembered(was: Pipeline, now: Pipeline) -> Iterator[str]:
         yield f"a copy is a duplicate only within {format_duration(now.source.horizon)} of its event's time"
 
 
-def _flat(config: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str, Any]]:
-    for name, value in config.items():
-        if name == "aggregate" and not prefix:
-            continue
-        if isinstance(value, Mapping) and value:
-            yield from _flat(value, f"{prefix}{name}.")
-        else:
-            yield f"{prefix}{name}", value
-
-
-def _text(value: Any) -> str:
-    if isinstance(value, str) and ("\n" in value or len(value) > 200):  # a schema
-        return f"a text of {len(value):,} characters ({hash_of(value)[:8]})"
-    return "not set" if value is None else str(value)
-
-
 def _code(run: Run, code_hash: str, versions: Mapping[str, str]) -> Iterator[str]:
     if run.code_hash != code_hash:
         yield f"code: {run.code_hash} → {code_hash}"
     for name in sorted({*run.versions, *versions} - {"jars", SHIPPED, CLUSTER}):
         if run.versions.get(name) != versions.get(name):
-            yield f"{name}: {_text(run.versions.get(name))} → {_text(versions.get(name))}"
+            yield f"{name}: {value_text(run.versions.get(name))} → {value_text(versions.get(name))}"
     before, after = (set(found.get("jars", "").split()) for found in (run.versions, versions))
     yield from (f"jar {name} is removed" for name in sorted(before - after))
     yield from (f"jar {name} is added" for name in sorted(after - before))

@@ -30,6 +30,7 @@ from surecount.history.periods.bounds import shown, zone_of
 from surecount.history.stores import store_of
 from surecount.history.versions import NO_PAST, Past
 from surecount.model.config import Pipeline
+from surecount.model.config.setting_changes import changed_settings
 from surecount.operate.amend.void_request import RECORDS_GONE
 from surecount.operate.doctor.formatting import first_few
 from surecount.operate.rebuild import voids
@@ -104,12 +105,19 @@ class Plan:
             options = " ".join(f"--accept {code}" for code in dict.fromkeys(codes))
             raise SurecountError("\n".join(problems), f"{'; '.join(fixes)}; or rebuild with {options}", exit_code=1)
 
+    @property
+    def changes(self) -> list[str]:
+        """How the settings of the source differ from those of the current generation."""
+        lines = changed_settings(self.old, self.pipeline)
+        return [line for name, line in lines.items() if name.startswith("source.")]
+
     def to_dict(self) -> dict[str, Any]:
         """As JSON."""
         return {
             "generation": self.pipeline.generation,
             "replaces": self.old.generation,
             "begun": self.is_begun,
+            "changes": self.changes,
             "offsets": self.offsets,
             "jobs": [job.name for job in self.pipeline.jobs],
             "old_jobs": [*self.old_jobs],

@@ -85,6 +85,32 @@ def test_changes_of_the_pipeline_file_are_listed(changes: dict[str, Any], lines:
     assert found.refusals == ()
 
 
+@pytest.mark.parametrize(
+    ("setting", "value", "written"),
+    [
+        ("lenient", True, "true"),
+        ("files", ["prices.csv"], '["prices.csv"]'),
+        (
+            "fields",
+            ["model", {"field": "tokens", "type": "int", "optional": True}, {"field": "items", "each": ["sku"]}],
+            '["model", { field = "tokens", type = "int", optional = true }, { field = "items", each = ["sku"] }]',
+        ),
+        ("where", [{"field": "live", "equals": False}], '[{ field = "live", equals = false }]'),
+    ],
+)
+def test_a_setting_is_shown_as_the_file_writes_it(setting: str, value: Any, written: str) -> None:
+    source = {**CONTENT["source"], "transform": "mine:price", "fields": ["model"], setting: value}
+    [line] = [line for line in planned(pipeline(source=source)).changes if line.startswith(f"source.{setting}: ")]
+    assert line.endswith(f" → {written}")
+
+
+def test_the_properties_of_a_pathway_are_not_printed() -> None:
+    pathway = {"name": "eu", "topics": ["eu.in"], "bootstrap_servers": "eu:9092", "properties": {"a.b": "hidden"}}
+    source = {**CONTENT["source"], "topics": [], "event_id": "id", "pathway": [pathway]}
+    [line] = [line for line in planned(pipeline(source=source)).changes if line.startswith("source.pathway: ")]
+    assert 'name = "eu"' in line and "hidden" not in line
+
+
 def test_a_schema_is_not_printed() -> None:
     source = {**CONTENT["source"], "format": "avro", "schema_text": "{\n}"}
     assert planned(pipeline(source=source)).changes[-1].startswith("source.schema_text: not set → a text of 3 char")
