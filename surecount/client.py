@@ -97,7 +97,7 @@ class Client:
     def submit(
         self, *, parallelism: int = 1, bounded: bool = False, job: str | None = None, accept: Collection[str] = ()
     ) -> list[Submitted]:
-        """Start the jobs from nothing, and wait until they run. Source topics must exist; output topics are created.
+        """Start the jobs from nothing, and wait for a checkpoint. Source topics must exist; output topics are created.
 
         With ``bounded``, they read to the present end of the topics and close all windows, and this waits for that.
         """

@@ -42,7 +42,8 @@ def stop(
 ) -> None:
     """Stop a pipeline's jobs, each with a savepoint.
 
-    Open windows stay in the savepoint; `surecount start` continues from it.
+    Open windows stay in the savepoint; `surecount start` continues from it. A job that keeps failing is cancelled,
+    and continues from its last checkpoint.
     """
     with opened(pipeline, directory, flink) as (loaded, life):
         _print(life.stop(chosen_jobs(loaded, job)), "savepoint", "stopped with", as_json=as_json)
@@ -133,4 +134,4 @@ def _print(found: dict[Job, str], kind: str, words: str, *, as_json: bool) -> No
         print_json([{"name": job.name, kind: value} for job, value in found.items()])
         return
     for job, value in found.items():
-        out.print(f"{job.name} {words} {value}", soft_wrap=True)
+        out.print(f"{job.name} {words} {value or 'no snapshot'}", soft_wrap=True)

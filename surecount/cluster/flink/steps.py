@@ -21,6 +21,7 @@ class Step(StrEnum):
     SAVEPOINT = "taking a savepoint of"
     BUILDING = "building the next job of"
     STOPPING = "stopping"
+    CANCELLING = "cancelling"
     STOPPED = "recording the savepoint of"
     CHECKING = "checking"
     RECORDING = "recording the run of"

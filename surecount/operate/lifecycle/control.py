@@ -5,14 +5,18 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from dataclasses import replace
 
+from surecount._util import clock
+from surecount._util.waiting import WaitTimeoutError
 from surecount.answers.view import places
 from surecount.answers.view.memory import memories_of
 from surecount.cluster.flink.accepted import check_accepted
 from surecount.cluster.flink.launch import WaitingClient
 from surecount.cluster.flink.launchers import refuse_on_application, refuse_own_jobs
-from surecount.cluster.flink.rest import Flink
+from surecount.cluster.flink.rest import Flink, FlinkJob
 from surecount.cluster.flink.snapshots import Folders
+from surecount.cluster.flink.steps import Step
 from surecount.cluster.flink.subtasks import Subtasks
 from surecount.cluster.kafka import topics
 from surecount.errors import SurecountError
@@ -26,10 +30,15 @@ from surecount.history.ledger import history
 from surecount.model.config import Job, Pipeline
 from surecount.operate.doctor import Row, check_start, refuse_failed
 from surecount.operate.lifecycle import placing
+from surecount.operate.lifecycle.failing import FailingError, await_checkpoint
 from surecount.operate.lifecycle.life import Life, OnNote, log_note
 from surecount.operate.lifecycle.namesakes import refuse_namesakes
+from surecount.operate.lifecycle.restore import newest_snapshot
+from surecount.operate.lifecycle.submit import confirm
 from surecount.operate.lifecycle.upgrade import Upgrade, refused
 from surecount.operate.lifecycle.upgrade_plan import Plan
+
+_START_S = 120.0
 
 
 def chosen_jobs(pipeline: Pipeline, name: str | None, snapshot: str | None = None) -> tuple[Job, ...]:
@@ -117,15 +126,23 @@ def note_of(row: Row) -> str:
     return "\n".join([*lines, *(f"  → {fix}" for fix in row.mends)])
 
 
+def _of_failing(plan: Plan, cause: str) -> Plan:
+    change = f"it keeps failing, so it is cancelled, and continues from its last checkpoint: {cause}"
+    return replace(plan, changes=(change, *plan.changes), downtime=None, failure=cause)
+
+
 class Control(Life):
     """Control a pipeline's jobs as the commands do: :func:`prepare` runs before any job is started or replaced.
 
-    A submit from nothing also warns if most of the first records are rejected.
+    A submit from nothing also warns if most of the first records are rejected. A start has succeeded once the job
+    has completed a checkpoint. :meth:`stop` and :meth:`upgrade` cancel a job that keeps failing.
     """
 
     def plans(self, jobs: Sequence[Job], parallelism: int | None = None) -> list[Plan]:
-        """Plan the upgrade of each job, like :meth:`Upgrade.plans`."""
-        return self._upgrade().plans(jobs, parallelism)
+        """Plan the upgrade of each job, like :meth:`Upgrade.plans`. One that keeps failing is always replaced."""
+        plans = self._upgrade().plans(jobs, parallelism)
+        causes = self.failing(jobs)
+        return [_of_failing(plan, causes[plan.job]) if plan.job in causes else plan for plan in plans]
 
     def subtasks(self, jobs: Sequence[Job], parallelism: int) -> dict[Job, Subtasks]:
         """Say how many subtasks each job can use, and how a parallelism divides its buckets. Relays have none."""
@@ -148,6 +165,49 @@ class Control(Life):
         if not job.is_relay and (note := note_of_defaults(self._pipeline, job.name, self.ledger(job).runs())):
             self._on_note(note)
         return super()._start(job, snapshot, parallelism, accepted, waiting)
+
+    def _await_start(self, job: Job, job_id: str) -> float:
+        """Also wait for a checkpoint. A job that keeps failing is cancelled, so that the command can be repeated."""
+        if job.is_relay:  # it may start while its cluster is down
+            return super()._await_start(job, job_id)
+        began = clock.monotonic()
+        self._on_step(Step.AWAITING.of(job.name))
+        confirm(job, self._flink, job_id)  # at once: a second job must not reach a checkpoint
+        try:
+            await_checkpoint(self._flink, job, job_id, _START_S + self._pipeline.checkpoint.timeout / 1000)
+        except FailingError as error:
+            self.cancel(job, job_id)
+            raise error.saying(f"{error.message}\n{job.name} does not run") from error
+        except WaitTimeoutError as error:
+            raise SurecountError(
+                f"{error.message}\n{job.name} still runs, as job {job_id}, but has committed nothing",
+                "`surecount status` says what it waits for",
+                exit_code=1,
+            ) from error
+        confirm(job, self._flink, job_id, self._on_step)
+        return clock.monotonic() - began
+
+    def _check_running(self, job: Job, running: FlinkJob) -> None:
+        super()._check_running(job, running)
+        if cause := self.failing([job]).get(job):
+            raise SurecountError(
+                f"{job.name} keeps failing: {cause}",
+                "it continues once the cause is gone; `surecount upgrade` restarts it with the present file and code",
+                exit_code=1,
+            )
+
+    def _end(self, job: Job, running: FlinkJob) -> str:
+        """The snapshot of a job that keeps failing is its last checkpoint, and empty if it has none."""
+        cause = self.failing([job]).get(job)
+        if cause is None:
+            return super()._end(job, running)
+        self.cancel(job, running.id)
+        self._on_note(
+            f"{job.name} kept failing, and was cancelled without a savepoint: {cause}\n"
+            "  → `surecount start` continues from its last snapshot, and commits the output up to there"
+        )
+        last = newest_snapshot(self._folders(), self.ledger(job).runs(), self._environment)
+        return last.path if last else ""
 
     def _upgrade(self) -> Upgrade:
         return Upgrade(self._pipeline, self._file, self._flink, self._environment, self._on_step)

@@ -24,6 +24,7 @@ from surecount.history.defaults import continuing
 from surecount.history.ledger import finished_run
 from surecount.model.config import Job, Pipeline
 from surecount.model.config.stored import config_of
+from surecount.operate.lifecycle import failing
 from surecount.operate.lifecycle.restore import LATEST
 from surecount.operate.lifecycle.submit import build_successor, check_outputs_empty, confirm, submit
 
@@ -102,6 +103,24 @@ class Life:
                 found[job] = running[0]
         return found
 
+    def failing(self, jobs: Sequence[Job]) -> dict[Job, str]:
+        """Find the running ``jobs`` that keep failing. Returns the cause by job.
+
+        A job that has failed lately is watched until that is clear, for two minutes at most.
+        """
+        running = self.running(jobs)
+        causes = {job: failing.cause_of_failing(self._flink, job, running[job].id) for job in running}
+        return {job: cause for job, cause in causes.items() if cause is not None}
+
+    def cancel(self, job: Job, job_id: str) -> None:
+        """End a job that cannot take a savepoint. A start continues from its last checkpoint."""
+        run = self._run(job, job_id)
+        self._on_step(Step.CANCELLING.of(job.name))
+        failing.cancel(self._flink, job_id)
+        if run.snapshot is None and not self._folders().paths([run]):
+            # It has committed nothing, so its rules apply to no record, and the next run is a first one again.
+            self.ledger(job).refused(run, "it was cancelled before its first checkpoint")
+
     def savepoint(self, jobs: Sequence[Job]) -> dict[Job, str]:
         """Take a savepoint of each job while it runs on. Returns paths by job."""
         return {job: self._savepoint(job, running, stop=False) for job, running in self._all_running(jobs).items()}
@@ -117,7 +136,7 @@ class Life:
         with noted(not_stopped(running)) if running else nullcontext():
             prove_ledgers(self._folders(), [job.name for job in running])
         stopped = {
-            job: self._stop(job, running[job]) if job in running else self._savepoint_of_stopped(job) for job in jobs
+            job: self._end(job, running[job]) if job in running else self._savepoint_of_stopped(job) for job in jobs
         }
         found = {job: path for job, path in stopped.items() if path is not None}
         if not found:
@@ -181,7 +200,7 @@ class Life:
         self._prepare(jobs, parallelism, accepted)
         running = self.running(jobs)
         for job, one in running.items():
-            self._check_newest(job, one)
+            self._check_running(job, one)
         ids = {}
         troubles = Troubles()
         for job in jobs:
@@ -256,7 +275,8 @@ class Life:
             raise SurecountError(f"{', '.join(missing)} does not run", hint, exit_code=1)
         return running
 
-    def _check_newest(self, job: Job, running: FlinkJob) -> None:
+    def _check_running(self, job: Job, running: FlinkJob) -> None:
+        """Raise SurecountError if a start must not leave this job as it is."""
         last = newest(self.ledger(job).runs())
         if last is None or last.job_id != running.id:
             known = (
@@ -275,6 +295,10 @@ class Life:
         state = "may have stopped, see `surecount jobs`" if stop else "continues as before"
         with noted(f"{job.name} {state}"):
             return self._flink.savepoint(running.id, timeout_s, stop=stop)
+
+    def _end(self, job: Job, running: FlinkJob) -> str:
+        """End a job for :meth:`stop`, and return the snapshot to continue from."""
+        return self._stop(job, running)
 
     def _stop(self, job: Job, running: FlinkJob) -> str:
         run = self._run(job, running.id)

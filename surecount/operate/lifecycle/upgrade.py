@@ -25,7 +25,6 @@ from surecount.operate.lifecycle.life import Life
 from surecount.operate.lifecycle.upgrade_plan import Downtime, Plan, plan
 
 _CHECKPOINTS = 2
-_CANCEL_TIMEOUT_S = 60.0
 _LONGEST_SUBMISSION_MS = 120_000
 """A job that began so long after its run was taken over by another JobManager, or submitted by a later command."""
 
@@ -88,6 +87,8 @@ class Upgrade:
         for one in plans:
             if one.run is None:
                 ids |= self._life().start([one.job], parallelism=parallelism)
+            elif one.failure is not None and self._life().failing([one.job]):  # it may have recovered since the plan
+                ids[one.job] = self._replace_failing(one.job, one.run, within_s, parallelism, accepted)
             elif one.changes:
                 ids[one.job] = self._upgrade(one.job, one.run, within_s, parallelism, accepted)
         return ids
@@ -112,6 +113,37 @@ class Upgrade:
                 raise SurecountError(f"{why}\n{self._roll_back(job, old)}", exit_code=1) from error
         return new
 
+    def _replace_failing(
+        self, job: Job, old: Run, within_s: float, parallelism: int | None, accepted: Collection[str]
+    ) -> str:
+        """Start the new version from the last checkpoint. There is no version that works to roll back to."""
+        life = self._life()
+        life.prove_restart([job])
+        life.cancel(job, old.job_id)
+        try:
+            ids = life.start([job], parallelism=parallelism, accepted=accepted)
+            if job not in ids:
+                raise TakenError(f"another command has started {job.name}")
+            self._await_checkpoints(job, ids[job], within_s)
+        except (TakenError, UnsettledError):
+            raise  # another command's job, or the new version, may run: leave it
+        except SurecountError as error:
+            if new_id := self._new_version(job, old):
+                life.cancel(job, new_id)
+            raise SurecountError(
+                f"{error.message}\n{job.name} does not run, since the old version kept failing, too",
+                "remove the cause; then `surecount start` continues from the last checkpoint",
+                exit_code=1,
+            ) from error
+        return ids[job]
+
+    def _new_version(self, job: Job, old: Run) -> str | None:
+        """The id of the job that this upgrade has started, if it runs. Another command may have started another."""
+        life = self._life()
+        running = life.running([job]).get(job)
+        new_id = life.ledger(job).job_id(old.number + 1)
+        return new_id if running is not None and running.id == new_id else None
+
     def _await_checkpoints(self, job: Job, job_id: str, within_s: float) -> None:
         self.on_step(Step.WATCHING.of(job.name))
 
@@ -129,12 +161,8 @@ class Upgrade:
         """Start the old version again. Returns a sentence that says what runs now."""
         self.on_step(Step.GOING_BACK.of(job.name))
         life = self._life()
-        running = life.running([job]).get(job)
-        # Cancel only the new version, not a job that another command has started.
-        if running is not None and running.id == life.ledger(job).job_id(old.number + 1):
-            self.flink.cancel(running.id)
-            ended = ("FINISHED", "FAILED", "CANCELED")
-            wait_until(lambda: self.flink.state(running.id) in ended, _CANCEL_TIMEOUT_S, f"{job.name} to be cancelled")
+        if new_id := self._new_version(job, old):
+            life.cancel(job, new_id)
         old_pipeline = old.pipeline(self.pipeline)
         old_job, old_code = old_pipeline.job(job.short_name), job_jars.archive(life.ledger(job), old)
         before = Life(old_pipeline, self.file, self.flink, self.environment, self.on_step, code=old_code)

@@ -43,7 +43,7 @@ class Plan:
 
     ``run`` is the running one, None for a new job. ``changes`` are lines for people, none if the job stays as it is.
     ``refusals`` are changes that the job's state does not allow. ``recount`` has the aggregates whose past lacks
-    a change, until ``surecount recount`` fills it.
+    a change, until ``surecount recount`` fills it. ``failure`` is the cause, if the job keeps failing.
     """
 
     job: Job
@@ -52,6 +52,7 @@ class Plan:
     refusals: tuple[Refusal, ...] = ()
     downtime: Downtime | None = None
     recount: tuple[str, ...] = ()
+    failure: str | None = None
 
     def to_dict(self) -> dict[str, Any]:
         """As JSON."""
@@ -62,6 +63,7 @@ class Plan:
             "refusals": [asdict(refusal) for refusal in self.refusals],
             "downtime_s": round(self.downtime.total_s, 1) if self.downtime else None,
             "recount": list(self.recount),
+            "failure": self.failure,
         }
 
 

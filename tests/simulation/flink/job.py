@@ -127,6 +127,11 @@ class Job:
         is_early = self._world.now_ms < min(self._next_tick_ms, self.next_event_ms)
         return is_early and not any(map(Source.unread, self._sources))
 
+    def trigger_checkpoint(self) -> None:
+        """Let the next checkpoint be due now."""
+        if self.state == "RUNNING":
+            self._due_ms = min(self._due_ms, self._world.now_ms)
+
     def fail(self, cause: str, *, is_final: bool = False) -> None:
         """Lose all since the last complete checkpoint. A recount and a job that stops are not restarted."""
         self.failures.append((self._world.now_ms, cause))

@@ -66,6 +66,9 @@ class Rest:
                     raise _RefusalError(409, f"Job cancellation failed because the job has already reached {job.state}")
                 job.end("CANCELED")
                 return {}
+            case "POST", ["jobs", job_id, "checkpoints"]:
+                self._job(job_id).trigger_checkpoint()
+                return {"request-id": "0"}
             case "POST", ["jobs", job_id, "stop" | "savepoints" as kind]:
                 job = self._job(job_id)
                 job.requests.append(request := SavepointRequest(stops=kind == "stop"))
