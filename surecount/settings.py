@@ -71,6 +71,9 @@ class Check(TypedDict, total=False):
     """A part of the Kafka record. The key is read as text. `schema` is the full name of its Avro or Protobuf type."""
     header: str | None
     """The name of a Kafka header, which is read as UTF-8 text."""
+    aliases: Array[str]
+    """Other names of the field, with dots as in `field`, or of the header. The first that is present and not null
+    counts. They hold wherever the file names this field."""
     type: Literal["string", "int", "decimal", "float", "bool"] | None
     """Type of the values. Default: that of the field as a key, a sum, an event id or the event time, else that of the
     values listed here."""
@@ -119,6 +122,9 @@ class Condition(TypedDict, total=False):
     """A part of the Kafka record. The key is read as text. `schema` is the full name of its Avro or Protobuf type."""
     header: str | None
     """The name of a Kafka header, which is read as UTF-8 text."""
+    aliases: Array[str]
+    """Other names of the field, with dots as in `field`, or of the header. The first that is present and not null
+    counts. They hold wherever the file names this field."""
     type: Literal["string", "int", "decimal", "float", "bool"] | None
     """Type of the values. Default: that of the field as a key, a sum, an event id or the event time, else that of the
     values listed here."""
@@ -153,6 +159,9 @@ class EventTimeField(TypedDict, total=False):
     """A part of the Kafka record. The key is read as text. `schema` is the full name of its Avro or Protobuf type."""
     header: str | None
     """The name of a Kafka header, which is read as UTF-8 text."""
+    aliases: Array[str]
+    """Other names of the field, with dots as in `field`, or of the header. The first that is present and not null
+    counts. They hold wherever the file names this field."""
     unit: Literal["s", "ms", "us", "ns", "rfc3339", "iso8601", "d"]
     """Unit of the integer (`d` is days); for a text `rfc3339`, or `iso8601`, which also takes its usual relatives."""
     format: str | None
@@ -175,6 +184,9 @@ class InputField(TypedDict, total=False):
     """A part of the Kafka record. The key is read as text. `schema` is the full name of its Avro or Protobuf type."""
     header: str | None
     """The name of a Kafka header, which is read as UTF-8 text."""
+    aliases: Array[str]
+    """Other names of the field, with dots as in `field`, or of the header. The first that is present and not null
+    counts. They hold wherever the file names this field."""
     name: str | None
     """The name of the column. Default: the path with dots, the header's name, or that of `kafka`."""
     type: Literal["string", "int", "decimal", "float", "bool"]
@@ -213,6 +225,9 @@ class KeyField(TypedDict, total=False):
     """A part of the Kafka record. The key is read as text. `schema` is the full name of its Avro or Protobuf type."""
     header: str | None
     """The name of a Kafka header, which is read as UTF-8 text."""
+    aliases: Array[str]
+    """Other names of the field, with dots as in `field`, or of the header. The first that is present and not null
+    counts. They hold wherever the file names this field."""
     name: str | None
     """The name in results, tables and queries. Default: the path with dots, the header's name, or that of `kafka`."""
     type: Literal["string", "int", "bool"]
@@ -464,6 +479,9 @@ class SumField(TypedDict, total=False):
     """A part of the Kafka record. The key is read as text. `schema` is the full name of its Avro or Protobuf type."""
     header: str | None
     """The name of a Kafka header, which is read as UTF-8 text."""
+    aliases: Array[str]
+    """Other names of the field, with dots as in `field`, or of the header. The first that is present and not null
+    counts. They hold wherever the file names this field."""
     name: str | None
     """The name in results, tables and queries. Default: the path with dots, the header's name, or that of `kafka`."""
     type: Literal["int", "decimal", "float"]
@@ -522,6 +540,9 @@ class ValueField(TypedDict, total=False):
     """A part of the Kafka record. The key is read as text. `schema` is the full name of its Avro or Protobuf type."""
     header: str | None
     """The name of a Kafka header, which is read as UTF-8 text."""
+    aliases: Array[str]
+    """Other names of the field, with dots as in `field`, or of the header. The first that is present and not null
+    counts. They hold wherever the file names this field."""
     name: str | None
     """The name in results, tables and queries. Default: the path with dots, the header's name, or that of `kafka`."""
     type: Literal["string", "int", "decimal", "float", "bool"] | None

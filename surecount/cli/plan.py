@@ -12,7 +12,7 @@ from rich.text import Text
 from surecount._util.wording import plural
 from surecount.cli.console import Trimmed
 from surecount.model.config import Pipeline, format_duration
-from surecount.model.config.describe import condition_text, field_text, place_text, time_text, window_text
+from surecount.model.config.describe import condition_text, field_text, places_text, time_text, window_text
 from surecount.model.config.source import Source
 from surecount.model.spec import DAY_MS, MEASURE_KINDS, Aggregate, Transform
 
@@ -118,7 +118,7 @@ def _settings(pipeline: Pipeline) -> dict[str, str]:
 
 
 def _deduplicates(pipeline: Pipeline) -> dict[str, str]:
-    ids, remember = [place_text(field.place) for field in pipeline.source.id_fields], pipeline.source.remember
+    ids, remember = [places_text(field) for field in pipeline.source.id_fields], pipeline.source.remember
     return {
         "by": " and ".join(ids) or "origin: pathway, topic, partition and offset",
         "horizon": format_duration(pipeline.source.horizon),

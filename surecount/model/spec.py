@@ -83,6 +83,8 @@ class Field:
     - ``optional``: whether a key or a measured field may be missing or null.
     - ``default``: its value where it is missing or null; for a decimal, an integer at the scale.
     - ``is_base64``: whether a string is a decimal as Kafka Connect writes it.
+    - ``aliases``: further places, of the same kind. The first place that has a value other than null counts. In a
+      pipeline, all fields at one place have the same aliases.
     """
 
     path: str
@@ -93,6 +95,7 @@ class Field:
     at: Place | None = None
     default: str | int | float | bool | None = dataclass_field(default=None, repr=False)
     is_base64: bool = dataclass_field(default=False, repr=False)
+    aliases: tuple[Place, ...] = dataclass_field(default=(), repr=False)
 
     @property
     def name(self) -> str:
@@ -108,6 +111,16 @@ class Field:
     def place(self) -> Place:
         """Where the field is read."""
         return self.at or Place.dotted(self.path)
+
+    @property
+    def places(self) -> tuple[Place, ...]:
+        """Its place, then its aliases."""
+        return self.place, *self.aliases
+
+    @cached_property
+    def alternatives(self) -> tuple[Field, ...]:
+        """The same field at each of its aliases."""
+        return tuple(replace(self, at=place, aliases=()) for place in self.aliases)
 
     @property
     def parts(self) -> tuple[str, ...]:
@@ -145,6 +158,7 @@ class EventTime:
     rules: tuple[ZoneRules, ...] = dataclass_field(default=(), compare=False)
     zone_name: bool = dataclass_field(default=False, repr=False)
     date_zone: str | None = dataclass_field(default=None, repr=False)
+    aliases: tuple[Place, ...] = dataclass_field(default=(), repr=False)
 
     @cached_property
     def of_dates(self) -> EventTime:
@@ -168,7 +182,7 @@ class EventTime:
         """The field to read, or None for Kafka's timestamp."""
         if self.path is None:
             return None
-        return Field(self.path, "string" if self.is_text else "int", at=self.at)
+        return Field(self.path, "string" if self.is_text else "int", at=self.at, aliases=self.aliases)
 
 
 @dataclass(frozen=True)
@@ -476,7 +490,7 @@ class Spec:
         numeric = [field for field in self.used if field.type in ("int", "decimal", "float")]
         units: dict[Place, TimeUnit] = {field.place: "ms" for field in numeric}
         if self.event_time.field is not None and not self.event_time.is_text:
-            units[self.event_time.field.place] = self.event_time.unit
+            units |= dict.fromkeys(self.event_time.field.places, self.event_time.unit)
         return {place.parts: unit for place, unit in units.items() if place.kind == "value"}
 
     def needs(self, aggregates: Iterable[Aggregate]) -> tuple[tuple[Field, ...], tuple[Field, ...]]:
@@ -508,10 +522,16 @@ class Spec:
         return (*self.where, *(condition for aggregate in self.aggregates for condition in aggregate.where))
 
     @cached_property
-    def used(self) -> tuple[Field, ...]:
+    def named(self) -> tuple[Field, ...]:
         """Each field that the pipeline names, once."""
         inputs = [one.found for one in self.transform.inputs] if self.transform else []
         return tuple(dict.fromkeys((*self.fields, *self.optional, *(one.field for one in self.filters), *inputs)))
+
+    @cached_property
+    def used(self) -> tuple[Field, ...]:
+        """Each field that a format has to find: the named ones, and their alternatives."""
+        alternatives = [alternative for field in self.named for alternative in field.alternatives]
+        return tuple(dict.fromkeys((*self.named, *alternatives)))
 
     @cached_property
     def id_texts(self) -> tuple[Field, ...]:

@@ -114,6 +114,8 @@ def _usable(spec: Spec, fields: Iterable[Field], allowed: Mapping[str, Collectio
 def _is_spelled_alike(field: Field) -> bool:
     """Whether a field of a CloudEvent is in its JSON data, or is a text that a header of its name has as it is."""
     member, *inner = field.place.parts
+    if field.aliases:
+        return False
     if member == cloudevents.DATA:
         return bool(inner)
     return field.type == "string" and not inner and member not in (cloudevents.BASE64, cloudevents.CONTENT_TYPE)

@@ -6,7 +6,7 @@ the cost of a record depends neither on its layout nor on its neighbours.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 import numpy as np
@@ -45,9 +45,13 @@ def judge(
     values: Sequence[Any],
     timestamps_ms: Ints,
     envelopes: Sequence[Envelope],
+    returned: Mapping[str, list[Any]] | None = None,
 ) -> tuple[Judged, list[int]]:
-    """Judge records. Returns the verdicts, and the numbers of the records that have none yet."""
-    spec, batch = reader.spec, _Batch(reader, parser, values, envelopes)
+    """Judge records. Returns the verdicts, and the numbers of the records that have none yet.
+
+    ``returned`` are the columns of a transform, by name. They hide the fields of the records.
+    """
+    spec, batch = reader.spec, _Batch(reader, parser, values, envelopes, returned or {})
     doubtful = batch.doubtful
     tested: dict[Field, ConditionColumn] = {}
 
@@ -88,7 +92,15 @@ def judge(
 class _Batch:
     """Parsed records with their envelopes. Those that are ``doubtful`` may break a rule."""
 
-    def __init__(self, reader: Reader, parser: Parser, values: Sequence[Any], envelopes: Sequence[Envelope]) -> None:
+    def __init__(
+        self,
+        reader: Reader,
+        parser: Parser,
+        values: Sequence[Any],
+        envelopes: Sequence[Envelope],
+        returned: Mapping[str, list[Any]],
+    ) -> None:
+        self._returned = returned
         self._at_path, self.doubtful = parser.read(values)
         if reader.envelope_places:
             self.doubtful |= np.array(list(map(reader.is_unreadable, envelopes)), bool)
@@ -105,9 +117,15 @@ class _Batch:
             parts.append(None if part is MISSING else part)
         return parts
 
+    def _in_records(self, slot: Slot) -> list[Any]:
+        return self._in_envelope[slot.place] if slot.parts is None else self._at_path[slot.parts]
+
     def column(self, slot: Slot) -> Column:
         """Read a field of all records."""
         if id(slot) not in self._columns:
-            values = self._in_envelope[slot.place] if slot.parts is None else self._at_path[slot.parts]
+            if slot.parts is not None and slot.place.name in self._returned:
+                values = self._returned[slot.place.name]
+            else:
+                values = slot.type.first_of([*map(self._in_records, (slot, *slot.aliases))])
             self._columns[id(slot)] = slot.type.read_all(values)
         return self._columns[id(slot)]

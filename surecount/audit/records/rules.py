@@ -6,9 +6,9 @@ It judges one record at a time, and is complete but slow. ``fast_json`` takes mo
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from functools import cached_property, lru_cache
-from itertools import accumulate
+from itertools import accumulate, chain
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from surecount.audit.records import reasons
@@ -76,6 +76,7 @@ class Slot(NamedTuple):
     place: Place
     parts: Parts | None
     type: ValueType
+    aliases: tuple[Slot, ...] = ()
 
 
 class Reader:
@@ -96,14 +97,12 @@ class Reader:
             how = {"lenient": spec.lenient or not is_in_value, "narrow": field.column in spec.narrow}
             parts = tuple(place.name.split(".")) if dotted else place.parts
             kind = EpochTime(field, **how) if is_epoch else type_of(field, **how)
-            return Slot(place, parts if is_in_value else None, kind)
+            return Slot(place, parts if is_in_value else None, kind, tuple(map(slot, field.alternatives)))
 
         self.slots = {field: slot(field) for field in spec.used}
         time = spec.event_time.field
         self.time_slot = None if time is None else slot(time, is_epoch=not spec.event_time.is_text)
         self.paths = {slot.parts for slot in self.slots.values() if slot.parts is not None}
-        self.names = {slot.parts: slot.place.name for slot in self.slots.values() if slot.parts is not None}
-        """The name of a transform's column for each path."""
         self.envelope_places = {slot.place for slot in self.slots.values() if slot.parts is None}
         self._reads_key_or_header = any(
             place.kind == "key" or (place.kind == "header" and not place.name.startswith("surecount."))
@@ -165,11 +164,15 @@ class Reader:
     ) -> Row:
         """Judge a parsed record with its Kafka timestamp, or an ``event`` of it. Raises RejectedError."""
         at_path = self.find_all(record)
-        if event:
-            at_path |= {parts: event[name] for parts, name in self.names.items() if name in event}
+
+        def in_record(slot: Slot) -> object:
+            return envelope.at(slot.place) if slot.parts is None else at_path[slot.parts]
 
         def exact(slot: Slot, *, required: bool = False) -> Any:
-            value = envelope.at(slot.place) if slot.parts is None else at_path[slot.parts]
+            if event and slot.parts is not None and slot.place.name in event:
+                value = event[slot.place.name]
+            else:
+                value = first_present(in_record(slot), map(in_record, slot.aliases), slot.type)
             if value is MISTYPED:
                 raise RejectedError(reasons.MISTYPED_FIELD)
             converted = None if value is None or value is MISSING else slot.type.read(value)
@@ -193,6 +196,14 @@ class Reader:
             if reason := failure(check, values[check.field]):
                 raise RejectedError(reason)
         return Row(self.event_times.read(written_time, timestamp_ms), tuple(map(values.get, self.kept)), wanted)
+
+
+def first_present(own: object, of_aliases: Iterable[object], kind: ValueType) -> object:
+    """The value of a field, or else the first of its aliases that is neither missing nor null."""
+    for value in chain([own], of_aliases):
+        if value is not MISSING and not kind.is_null(value):
+            return value
+    return own
 
 
 def is_too_deep(text: str) -> bool:

@@ -88,7 +88,7 @@ class Transformer:
             if column.parts is None:
                 values, are_doubtful = in_envelopes(column, records.envelopes)
             else:
-                values, are_doubtful = column.of_all(records.at_path[column.parts])
+                values, are_doubtful = column.of_all(records.at_path)
             columns.append(values)
             doubtful |= are_doubtful
         for number in np.flatnonzero(doubtful & records.are_read).tolist():
@@ -157,17 +157,15 @@ class Transformer:
                 self._take(f"{name}.{member.name}", values, columns)
 
     def _judge(self, made: _Made, records: Records) -> Judged:
-        numbers, at_path = made.records.tolist(), {}
-        for parts, name in self._reader.names.items():
-            if name in made.columns:
-                # To the fast reader, bytes are the text of a number.
-                values: list[Any] = [MISTYPED if type(value) is bytes else value for value in made.columns[name]]
-                at_path[parts] = DocumentPaths([()]).read(values)[0][()]
-            else:
-                at_path[parts] = [*map(records.at_path[parts].__getitem__, numbers)]
+        numbers, returned = made.records.tolist(), {}
+        for name, column in made.columns.items():
+            # To the fast reader, bytes are the text of a number.
+            values: list[Any] = [MISTYPED if type(value) is bytes else value for value in column]
+            returned[name] = DocumentPaths([()]).read(values)[0][()]
+        at_path = {parts: [*map(records.at_path[parts].__getitem__, numbers)] for parts in self._reader.paths}
         timestamps_ms, envelopes = records.timestamps_ms[made.records], [records.envelopes[one] for one in numbers]
         parsed = fast_json.Parsed(at_path, records.doubtful[made.records])
-        judged, rest = fast_json.judge(self._reader, parsed, numbers, timestamps_ms, envelopes)
+        judged, rest = fast_json.judge(self._reader, parsed, numbers, timestamps_ms, envelopes, returned)
         document = lru_cache(maxsize=16)(records.document)
         for row in sorted(rest, key=numbers.__getitem__):
             event = {name: values[row] for name, values in made.columns.items()}

@@ -12,7 +12,7 @@ import pyarrow as pa
 
 from surecount.audit.records import exact, reasons
 from surecount.audit.records.reasons import RejectedError
-from surecount.audit.records.rules import MISSING, Envelope, find
+from surecount.audit.records.rules import MISSING, Envelope, Parts, find, first_present
 from surecount.audit.records.schema_formats import DocumentPaths
 from surecount.audit.records.values import MISTYPED, type_of
 from surecount.audit.records.wide_ints import Mask
@@ -28,9 +28,11 @@ class InputColumn:
 
     def __init__(self, described: Input, *, lenient: bool, dotted: bool = False) -> None:
         self.field, self._is_array = described.field, described.is_array
-        place = self.field.place
-        self.parts = None if place.kind != "value" else tuple(place.name.split(".")) if dotted else place.parts
+        in_value = [place for place in self.field.places if place.kind == "value"]
+        self._paths = [tuple(place.name.split(".")) if dotted else place.parts for place in in_value]
+        self.parts = self._paths[0] if self._paths else None
         self._type = type_of(self.field, lenient=lenient or self.parts is None, narrow=True)
+        self._written = type_of(described.found) if self._is_array else self._type
         self._members = [InputColumn(member, lenient=lenient) for member in described.each]
         item = _ARROW.get(self.field.type) or pa.decimal128(exact.MAX_DIGITS, self.field.scale)
         item = pa.struct([(one.field.name, one.arrow) for one in self._members]) if self._members else item
@@ -49,12 +51,13 @@ class InputColumn:
 
     def names(self) -> Iterator[str]:
         """The names of all members that it reads."""
-        yield from (part for part in self.parts or () if isinstance(part, str))
+        yield from (part for parts in self._paths for part in parts if isinstance(part, str))
         for member in self._members:
             yield from member.names()
 
-    def of_all(self, values: list[Any]) -> tuple[list[Any], Mask]:
-        """Convert what the fast parser has found at the path. Returns a value for each, and which may break a rule."""
+    def of_all(self, at_path: Mapping[Parts, list[Any]]) -> tuple[list[Any], Mask]:
+        """Convert what the fast parser has found. Returns a value for each record, and which may break a rule."""
+        values = self._written.first_of([at_path[parts] for parts in self._paths])
         if not self._is_array:
             return self._singles(values)
         lists = [value if type(value) is list else [] for value in values]
@@ -68,8 +71,8 @@ class InputColumn:
         if not self._members:
             column = self._type.read_all(values)
             return [*map(self._for_arrow, column.values)], column.failed if self.field.optional else column.empty
-        at_path, are_null = DocumentPaths([member.parts or () for member in self._members]).read(values)
-        columns, doubts = zip(*(member.of_all(at_path[member.parts or ()]) for member in self._members), strict=True)
+        at_path, are_null = DocumentPaths([parts for member in self._members for parts in member._paths]).read(values)
+        columns, doubts = zip(*(member.of_all(at_path) for member in self._members), strict=True)
         rows = [None if null else row for null, row in zip(are_null.tolist(), zip(*columns, strict=True), strict=True)]
         return rows, self._others(values, dict) | (np.logical_or.reduce(doubts) & ~are_null)
 
@@ -79,7 +82,9 @@ class InputColumn:
 
     def of(self, document: Mapping[str, object], envelope: Envelope) -> Any:
         """The value of one record. Raises RejectedError."""
-        value = envelope.at(self.field.place) if self.parts is None else find(document, self.parts)
+        in_value = [find(document, parts) for parts in self._paths]
+        written = iter(in_value or map(envelope.at, self.field.places))
+        value = first_present(next(written), written, self._written)
         if value is MISSING:
             return self._absent(reasons.MISSING_FIELD)
         if value is None or not self._is_array:

@@ -59,6 +59,18 @@ class ValueType:
         self._field, self._lenient, self._narrow = field, lenient, narrow
         self.default = field.default
 
+    def is_null(self, value: object) -> bool:
+        """Whether a value is null, or stands for null."""
+        is_lenient_number = self._lenient and self._field.type in ("int", "decimal", "float")
+        return value is None or (is_lenient_number and isinstance(value, str) and not value)
+
+    def first_of(self, columns: Sequence[list[Any]]) -> list[Any]:
+        """Merge the columns of a field's names: each row gets its first value that is not null."""
+        merged, *later = columns
+        for column in later:
+            merged = [other if self.is_null(value) else value for value, other in zip(merged, column, strict=True)]
+        return merged
+
     def read(self, value: object) -> Any:  # noqa: ARG002
         """Convert a value other than None. Returns None if it stands for null. Raises RejectedError."""
         return True

@@ -54,7 +54,7 @@ class Wanted:
             for part in used.place.parts:
                 node = node.children.setdefault(part, cls(is_whole=node.is_whole))
             node.is_whole = whole
-            if time.field is not None and time.field.place == used.place and not time.is_text:
+            if time.field is not None and used.place in time.field.places and not time.is_text:
                 node.unit = time.unit
                 node.has_local_dates, node.zone = time.date_zone is not None, zone_of(time.of_dates)
             elif used.type in _NUMBERS:

@@ -14,7 +14,7 @@ import numpy.typing as npt
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from surecount.engine.fields import checks, time_columns, times, typed_columns
+from surecount.engine.fields import alias_columns, checks, time_columns, times, typed_columns
 from surecount.engine.fields.time_texts import ZONE_NAME
 from surecount.engine.fields.tokens import TokenColumn
 from surecount.engine.fields.typed_columns import TypedColumn
@@ -27,6 +27,11 @@ ColumnSource = Callable[[Field], TokenColumn | TypedColumn]
 """Returns a field of each record of a batch: as tokens, or converted already."""
 
 _MANY_CONDITIONS = 3
+
+
+def with_aliases(source: ColumnSource, *, lenient: bool) -> ColumnSource:
+    """Make a source read the aliases of fields, too."""
+    return lambda field: alias_columns.merged(source, field, lenient=lenient)
 
 
 @dataclass(frozen=True)

@@ -12,7 +12,7 @@ So neither the result for a record nor its cost depends on its layout or on the 
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Any
@@ -22,7 +22,7 @@ import numpy.typing as npt
 import pyarrow as pa
 
 from surecount.engine.decoding import cloudevents, formats, sizes, transform, verdicts
-from surecount.engine.decoding.column_rules import ColumnRules, ColumnSource
+from surecount.engine.decoding.column_rules import ColumnRules, ColumnSource, with_aliases
 from surecount.engine.decoding.columns import Columns, concat
 from surecount.engine.decoding.verdicts import Record, Verdict
 from surecount.engine.fields import arrow_columns, reasons
@@ -106,7 +106,7 @@ class _Decoding:
         batch = self._batch
         is_left = np.ones(len(batch.values), bool)
         rows = ~self._is_tombstone & (self._sizes <= self._spec.max_value_bytes) & ~self._is_withheld
-        parts = self._format.parts(batch, rows)
+        parts: Iterable[formats.Part] = map(self._with_aliases, self._format.parts(batch, rows))
         if function is not None:
             self._events = transform.Events(function, self._spec, self, [*parts], rows)
             for part in self._events.dropped():
@@ -124,6 +124,10 @@ class _Decoding:
                 rejected += [Rejected(row, reason, detail) for row, detail in details.items()]
                 columns = columns.without([*details])
         return columns, rejected
+
+    def _with_aliases(self, part: formats.Part) -> formats.Part:
+        """Aliases name fields of the record. So they are read first, and a transform's columns hide them."""
+        return part._replace(columns=with_aliases(part.columns, lenient=self._spec.lenient))
 
     def _several_ids(self, columns: Columns) -> dict[int, str]:
         """Return a detail for each record whose events have different event ids, by row."""
@@ -148,13 +152,12 @@ class _Decoding:
     def source(self, of_values: ColumnSource, rows: Int64s) -> ColumnSource:
         """Add the fields of the envelope. ``rows`` are the rows in the batch of the columns' entries."""
 
-        def source(field: Field) -> TokenColumn | TypedColumn:
-            if field.place.kind == "value":
-                return of_values(field)
+        def at_place(field: Field) -> TokenColumn | TypedColumn:
             whole = self._envelope[field.place]
             return Contents(whole.contents.take(pa.array(rows)), whole.is_missing[rows]).tokens()
 
-        return source
+        of_envelopes = with_aliases(at_place, lenient=True)
+        return lambda field: of_values(field) if field.place.kind == "value" else of_envelopes(field)
 
     def _drop(self, source: ColumnSource, rows: Int64s, is_chosen: Bools, is_left: Bools) -> None:
         """Filter records of which the transform has made no event."""

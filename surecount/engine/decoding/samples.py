@@ -77,7 +77,10 @@ def likely_unit(spec: Spec, samples: Sequence[Sample], first_topic: str, now_ms:
     """
     if (time := spec.event_time.field) is None or not has_unit(spec) or not samples:
         return None
-    written, batch = Field(time.name, "float", at=time.place), batch_of(samples, first_topic, now_ms)
+    written, batch = (
+        Field(time.name, "float", at=time.place, aliases=time.aliases),
+        batch_of(samples, first_topic, now_ms),
+    )
     columns, _ = Decoder(replace(spec, aggregates=(Aggregate("times", (), (written,), 1),), event_id=()))(batch)
     if not len(columns.rows) or columns.time_ms.max() >= MIN_KAFKA_MS:
         return None

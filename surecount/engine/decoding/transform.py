@@ -135,7 +135,7 @@ class Events:
         if transform.reads_arrays:
             documents = self._read(is_wanted, self._batch.document)
             rows, contents = np.array([*documents], np.int64), [*documents.values()]
-            source = self._batch.source(transform_inputs.source_of(contents), rows)
+            source = self._batch.source(transform_inputs.source_of(contents, self._spec), rows)
             tables = [transform_inputs.of_columns(inputs, self._spec, Part(source, rows, rows >= 0), contents)]
         else:
             parts = [part._replace(columns=self._batch.source(part.columns, part.rows)) for part in self._parts]

@@ -14,13 +14,13 @@ from typing import Any
 import numpy as np
 import pyarrow as pa
 
-from surecount.engine.decoding.column_rules import Bools, ColumnRules, ColumnSource
+from surecount.engine.decoding.column_rules import Bools, ColumnRules, ColumnSource, with_aliases
 from surecount.engine.decoding.formats import Part
 from surecount.engine.decoding.verdicts import FieldReader, Record
 from surecount.engine.fields import document_columns, reasons, strict_json, typed_columns, values
 from surecount.engine.fields.arrow_columns import TYPES, WIDE
 from surecount.engine.fields.reasons import RejectedError
-from surecount.engine.fields.tokens import ARRAY, NULL, OBJECT
+from surecount.engine.fields.tokens import ARRAY, NULL, OBJECT, TokenColumn
 from surecount.engine.fields.typed_columns import TypedColumn
 from surecount.model.spec import MAX_DIGITS, RECORD_COLUMN, Field, Input, Spec
 
@@ -34,9 +34,22 @@ def of_columns(inputs: Sequence[Input], spec: Spec, part: Part, documents: Seque
     return table if is_valid.all() else table.filter(pa.array(is_valid))
 
 
-def source_of(documents: Sequence[Any]) -> ColumnSource:
+def source_of(documents: Sequence[Any], spec: Spec) -> ColumnSource:
     """Return the fields of documents."""
-    return lambda field: document_columns.tokens_of(document_columns.at(documents, field.place.parts))
+
+    def at_place(field: Field) -> TokenColumn:
+        return document_columns.tokens_of(document_columns.at(documents, field.place.parts))
+
+    return with_aliases(at_place, lenient=spec.lenient)
+
+
+def _arrays(documents: Sequence[Any], field: Field) -> Sequence[Any]:
+    """Return what each document has at the first of a field's places that is not null."""
+    arrays = document_columns.at(documents, field.place.parts)
+    for alias in field.aliases:
+        others = document_columns.at(documents, alias.parts)
+        arrays = [other if array is None else array for array, other in zip(arrays, others, strict=True)]
+    return arrays
 
 
 def _columns(
@@ -47,8 +60,7 @@ def _columns(
     rules = ColumnRules(spec, source, np.zeros(size, np.int64))
     for one in inputs:
         if one.is_array:
-            arrays = document_columns.at(documents, one.field.place.parts)
-            columns[one.field.name], is_valid = _lists(one, spec, arrays)
+            columns[one.field.name], is_valid = _lists(one, spec, _arrays(documents, one.field))
         else:
             columns[one.field.name], is_valid = _singles(one.field, rules.column(one.field))
         are_valid &= is_valid
@@ -66,7 +78,7 @@ def _lists(array: Input, spec: Spec, arrays: Sequence[Any]) -> tuple[pa.Array, B
     lists = [one if type(one) is list else () for one in arrays]
     items, ends = [*chain.from_iterable(lists)], np.cumsum([0, *map(len, lists)], dtype=np.int32)
     if array.each:
-        members, are_valid = _columns(array.each, spec, source_of(items), items, len(items))
+        members, are_valid = _columns(array.each, spec, source_of(items, spec), items, len(items))
         of_items = document_columns.kinds_of(items)
         are_valid = (are_valid & (of_items == OBJECT)) | ((of_items == NULL) & field.optional)
         column = pa.StructArray.from_arrays([*members.values()], [*members], mask=pa.array(of_items != OBJECT))
@@ -90,8 +102,8 @@ def read(inputs: Sequence[Input], record: Record, spec: Spec) -> dict[str, Any]:
     reader, found = FieldReader(record, spec), {}
     for one in inputs:
         field = one.field
-        if field.place.kind == "value":
-            strict_json.reject_duplicates(record.document, field.place)
+        for place in field.places if field.place.kind == "value" else ():
+            strict_json.reject_duplicates(record.document, place)
         value = (reader.optional if field.optional else reader.required)(one.found)
         if value is not None:
             value = _items(one, record, spec) if one.is_array else _for_arrow(value, field)
@@ -100,7 +112,8 @@ def read(inputs: Sequence[Input], record: Record, spec: Spec) -> dict[str, Any]:
 
 
 def _items(array: Input, record: Record, spec: Spec) -> list[Any]:
-    items, label = values.find(record.document, array.field), values.label(array.field)
+    items, located = FieldReader(record, spec).find(array.found)
+    label = values.label(located)
     if not isinstance(items, list | tuple):
         raise RejectedError(reasons.MISTYPED_FIELD, f"{label} is {values.json_type(items)}, not an array")
     found = []
@@ -116,7 +129,7 @@ def _items(array: Input, record: Record, spec: Spec) -> list[Any]:
 
 def _item(array: Input, item: Any, record: Record, spec: Spec) -> Any:
     if item is None:
-        raise RejectedError(reasons.NULL_FIELD, "it is null; optional = true accepts it")
+        raise RejectedError(reasons.NULL_FIELD, "it is null")
     if not array.each:
         return _for_arrow(values.convert(item, array.field, lenient=spec.lenient), array.field)
     if not isinstance(item, Mapping):

@@ -101,16 +101,29 @@ class FieldReader:
                 raise
             if field.default is not None:
                 return field.default
-            is_checked = any(check.field == field and check.required for check in self._spec.checks)
-            raise _with_hint(error, "required = false" if is_checked else "optional = true") from None
+            raise _with_hint(error, self._setting_for_absent(field)) from None
+
+    def _setting_for_absent(self, field: Field) -> str | None:
+        """Never advise to do without an amount: it would count as 0, and use up the id of its correct copy."""
+        spec, settings = self._spec, []
+        if field.place.kind in ("value", "header") and not self._is_column(field):
+            settings.append("its new name in aliases, if it was renamed,")
+        amounts = [measured for aggregate in spec.aggregates for measured in aggregate.measured]
+        amounts += [column.field for column in spec.transform.inputs] if spec.transform else []
+        if all(amount.place != field.place for amount in amounts):
+            if any(check.field == field and check.required for check in spec.checks):
+                settings.append("required = false")
+            elif any(field in aggregate.key for aggregate in spec.aggregates):
+                settings.append("optional = true")
+        return " or ".join(settings) or None
 
     def _read(self, field: Field) -> Any:
-        found = self._find(field)
+        found, located = self.find(field)
         try:
-            value = values.convert(found, field, lenient=self._is_lenient(field))
+            value = values.convert(found, located, lenient=self._is_lenient(field))
         except RejectedError as error:
             if field.place.kind != "value" and (problem := binary_number_text(found.encode())):
-                raise RejectedError(error.reason, f"{values.label(field)}: {problem}") from None
+                raise RejectedError(error.reason, f"{values.label(located)}: {problem}") from None
             raise _with_hint(error, self._setting_for(found, field, error)) from None
         if field.column in self._spec.narrow and field.type == "int" and value not in _INT64:
             detail = f"{values.label(field)}, a key or an id, has more than 64 bits"
@@ -120,14 +133,33 @@ class FieldReader:
     def _is_lenient(self, field: Field) -> bool:
         return self._spec.lenient or field.place.kind != "value"
 
-    def _find(self, field: Field) -> Any:
-        if field.place.kind == "value":
-            columns = self._record.columns
-            if not columns or field.place.name not in columns:
-                return values.find(self._record.document, field)
-            if (value := columns[field.place.name]) is None:
+    def _is_column(self, field: Field) -> bool:
+        """Whether a transform has returned the field."""
+        return field.place.kind == "value" and field.place.name in (self._record.columns or ())
+
+    def find(self, field: Field) -> tuple[Any, Field]:
+        """Return a field's value as it is written, and the field or its alternative that has this value.
+
+        Raises RejectedError. If all its names are absent, the reason is that of its own name.
+        """
+        if self._record.columns and self._is_column(field):
+            if (value := self._record.columns[field.place.name]) is None:
                 raise RejectedError(reasons.NULL_FIELD, f"{values.label(field)} is null after the transform")
-            return value
+            return value, field
+        for located in (field, *field.alternatives) if field.aliases else ():
+            try:
+                value = self._at_place(located)
+            except RejectedError as error:
+                if error.reason in _ABSENT:
+                    continue
+                raise
+            if not (self._is_lenient(field) and values.is_empty_number(value, field)):
+                return value, located
+        return self._at_place(field), field
+
+    def _at_place(self, field: Field) -> Any:
+        if field.place.kind == "value":
+            return values.find(self._record.document, field)
         if field.place not in self._record.envelope:
             raise RejectedError(reasons.MISSING_FIELD, f"{values.label(field)} is missing")
         content = self._record.envelope[field.place]
@@ -157,15 +189,16 @@ class FieldReader:
 
     def time_value(self, field: Field) -> str | int:
         """Return the text of the event time, or its number: in ms if the unit is s, else in its unit."""
-        time, found = self._spec.event_time, self._find(field)
+        time = self._spec.event_time
+        found, located = self.find(field)
         scale = 3 if time.unit == "s" else 0
         try:
             if time.is_text:
-                text: str = values.convert(found, field, lenient=self._is_lenient(field))
+                text: str = values.convert(found, located, lenient=self._is_lenient(field))
                 return text
             if self._is_lenient(field):
-                return values.rounded_down(found, field, scale)
-            values.convert(found, field)
+                return values.rounded_down(found, located, scale)
+            values.convert(found, located)
         except RejectedError as error:
             raise _with_hint(error, _setting_for_time(found, field, error)) from None
         number: int = self._read(field) * 10**scale

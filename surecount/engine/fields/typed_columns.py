@@ -47,6 +47,11 @@ def convert(tokens: TokenColumn, field: Field, *, lenient: bool) -> TypedColumn:
     return _CONVERSIONS[field.type](tokens, field, lenient)
 
 
+def absent(tokens: TokenColumn, field: Field, *, lenient: bool) -> Bools:
+    """Return which tokens are missing or stand for null."""
+    return _absent_numbers(tokens, lenient=lenient and field.type in ("int", "decimal", "float"))
+
+
 def rounded_down(tokens: TokenColumn, scale: int) -> TypedColumn:
     """Convert numbers and number texts to integers at a scale, rounded down."""
     values = number_columns.scaled(tokens.texts, _numbers(tokens, with_texts=True), scale, "floor")

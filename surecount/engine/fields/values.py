@@ -124,8 +124,13 @@ def _dotted(parts: Sequence[str | int]) -> str:
     return repr(".".join(map(str, parts)))
 
 
+def is_empty_number(value: Any, field: Field) -> bool:
+    """Whether a value stands for null if the field is read leniently."""
+    return isinstance(value, str) and not value and field.type in _NUMERIC
+
+
 def _reject_empty_number(value: Any, field: Field) -> None:
-    if isinstance(value, str) and not value and field.type in _NUMERIC:
+    if is_empty_number(value, field):
         raise RejectedError(reasons.NULL_FIELD, f"{label(field)} is empty")
 
 

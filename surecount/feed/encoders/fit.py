@@ -31,10 +31,11 @@ def misfits(spec: Spec, schemas: Sequence[Schema], name: str) -> Iterator[str]:
         yield from (f"in {name}, {doubt}" for doubt in doubts)
 
     def types(field: Field) -> list[Type]:
-        return [place.type for root in roots if (place := root.find(field.place.parts)) is not None]
+        declared = [root.find(place.parts) for root in roots for place in field.places]
+        return [place.type for place in declared if place is not None]
 
     # A transform may compute all other fields.
-    fields = [one.field for one in spec.transform.inputs] if spec.transform else spec.used
+    fields = [one.field for one in spec.transform.inputs] if spec.transform else spec.named
     for field in {one.place: one for one in fields if one.place.kind == "value"}.values():
         if not types(field):
             paths = {".".join(path) for root in roots for path, _ in root.fields()}

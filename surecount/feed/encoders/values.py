@@ -87,7 +87,9 @@ class Leaves:
     def __init__(self, spec: Spec) -> None:
         self._units, self._time = spec.timestamp_units, spec.event_time
         time_field = spec.event_time.field
-        self._text_time = time_field.place.parts if time_field and spec.event_time.is_text else None
+        self._text_times = (
+            [place.parts for place in time_field.places] if time_field and spec.event_time.is_text else []
+        )
 
     def __call__(self, type_: Type, value: object, path: Parts) -> Any:
         """Return a bool, an int, a float, a str or bytes; for a time, its number of units; for a decimal, the unscaled
@@ -100,7 +102,7 @@ class Leaves:
     def _time_of(self, type_: Type, value: object, path: Parts) -> int:
         if isinstance(value, Nanoseconds):
             ns = int(value)
-        elif isinstance(value, str) and (path == self._text_time or not _NUMBER.fullmatch(value)):
+        elif isinstance(value, str) and (path in self._text_times or not _NUMBER.fullmatch(value)):
             ns = self._ns_of_text(type_, value, path)
         else:
             ns = int(_EXACT.multiply(_number(value), NS[self._units.get(path, type_.unit)]))
@@ -115,7 +117,7 @@ class Leaves:
             if time.tzinfo is not None or type_.is_local or type_.unit == "day":
                 seconds = (time.replace(tzinfo=time.tzinfo or UTC) - _EPOCH) // timedelta(seconds=1)
                 return seconds * NS["s"] + int(f"{fraction[1] if fraction else '':0<9}"[:9])
-        if path != self._text_time:
+        if path not in self._text_times:
             raise ValueError
         return time_texts.to_ms(text, self._time) * NS["ms"]
 

@@ -185,7 +185,7 @@ class Domain:
 def domains(data: spec.Spec, routes: Routes | None = None) -> dict[str, Domain]:
     """Return the values that pass the checks, for each place of a record; raise SurecountError if there are none."""
     found: dict[str, Domain] = {}
-    for field in sorted(data.used, key=lambda field: field.type == "any"):
+    for field in sorted(data.named, key=lambda field: field.type == "any"):
         if spot(field) not in found:
             found[spot(field)] = domain_of(data, field, routes or {})
     if empty := next((domain for domain in found.values() if domain.size <= 0 and not domain.absent), None):
@@ -197,7 +197,7 @@ def domains(data: spec.Spec, routes: Routes | None = None) -> dict[str, Domain]:
 
 def domain_of(data: spec.Spec, field: spec.Field, routes: Routes) -> Domain:
     """Return the values at a field's place that pass the checks, and that all its numeric fields can read."""
-    there = [other for other in data.used if other.place == field.place]
+    there = [other for other in data.named if other.place == field.place]
     if field.type == "any":
         field = next((other for other in there if other.type != "any"), field)
     if type_of(field).limit:

@@ -128,7 +128,7 @@ def generate(
     raw = [(pathway, _raw_topics(pipeline, pathway, options.partitions)) for pathway in pathways]
     for pathway, found in raw if options.refuses_real else ():
         refuse_real_records(pipeline, pathway, found)
-    if any(one.place.kind == "partition" for one in run.spec.used):
+    if any(one.place.kind == "partition" for one in run.spec.named):
         fewest = min(topic.partitions for _, found in raw for topic in found)
         run = schemas.plan_for(pipeline, replace(options, partitions=fewest), now_ms, encoder)
     tally = None if run.is_even else Tally(run)

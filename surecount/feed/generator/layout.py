@@ -38,7 +38,7 @@ class Layout:
         self.plan = plan
         self.time = plan.spec.event_time
         self._seed = seed
-        self.places = {spot(field): field.place for field in plan.spec.used}
+        self.places = {spot(field): field.place for field in plan.spec.named}
         self.has_envelopes = any(place.kind != "value" for place in self.places.values())
         self._columns = [self._columns_of(shape) for shape in plan.shapes]
         self._templates = [
@@ -82,7 +82,7 @@ class Layout:
 
     def has_one_reading(self, name: str) -> bool:
         """Whether all fields at a place have the same type."""
-        return len({reading(field) for field in self.plan.spec.used if spot(field) == name}) == 1
+        return len({reading(field) for field in self.plan.spec.named if spot(field) == name}) == 1
 
     def _by_shape(self, index: Ints, make: Callable[[int, Ints], list[T]]) -> list[T]:
         if len(self._columns) == 1:

@@ -59,7 +59,7 @@ class Plan:
     @cached_property
     def is_even(self) -> bool:
         """Whether every aggregate takes every event with its amounts as they are, so that a formula gives the sums."""
-        fields = self.spec.used
+        fields = self.spec.named
         plain = (
             not (field.optional or field.rounding or field.type == "any" or field.place.kind in ROUTE)
             for field in fields
@@ -261,7 +261,7 @@ def _copy_notes(pipeline: Pipeline, options: Options) -> Iterator[str]:
 
 def _routes(pipeline: Pipeline, options: Options) -> Routes:
     """Return the topics and partitions to send to; raise SurecountError if fields outside the value would be unsure."""
-    outside = {field.place.kind for field in pipeline.spec().used} - {"value"}
+    outside = {field.place.kind for field in pipeline.spec().named} - {"value"}
     if outside and options.spool is not None:
         raise SurecountError(
             f"the pipeline reads Kafka's {min(outside)}, which events that are sent to a spool do not have",
@@ -324,7 +324,7 @@ def _digits(data: spec.Spec, keys: int, passing: Mapping[str, Domain], routes: R
     """
     topics = len(routes["topic"])
     spread = {"topic": (1, topics), "partition": (topics, len(routes["partition"]))}
-    digits = {spot(field): spread[field.place.kind] for field in data.used if field.place.kind in ROUTE}
+    digits = {spot(field): spread[field.place.kind] for field in data.named if field.place.kind in ROUTE}
     stride = 1
     for name in dict.fromkeys(spot(field) for aggregate in data.aggregates for field in aggregate.key):
         if name == roles.first_key(data) or name in digits:

@@ -28,7 +28,7 @@ def _in_roles(data: spec.Spec) -> list[str]:
     """Return the places of event time, keys and sums; a place that has two of these roles is there twice."""
     time = [spot(data.event_time.field)] if data.event_time.field else []
     keys = {spot(f) for aggregate in data.aggregates for f in aggregate.key}
-    keys |= {spot(f) for f in data.used if f.place.kind in ROUTE}
+    keys |= {spot(f) for f in data.named if f.place.kind in ROUTE}
     sums = {spot(f) for aggregate in data.aggregates for f in aggregate.sums}
     return [*time, *keys, *sums]
 
@@ -36,7 +36,7 @@ def _in_roles(data: spec.Spec) -> list[str]:
 def check(data: spec.Spec) -> None:
     """Raise SurecountError if a field has two roles, such as key and sum: the roles need different values."""
     paths = _in_roles(data)
-    if twice := next((field.name for field in data.used if paths.count(spot(field)) > 1), None):
+    if twice := next((field.name for field in data.named if paths.count(spot(field)) > 1), None):
         raise SurecountError(
             f"field {twice!r} has two roles (event time, key or sum), and their generated values differ",
             "generate events for a pipeline whose fields have one role each",

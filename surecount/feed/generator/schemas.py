@@ -66,13 +66,13 @@ def plan_for(pipeline: Pipeline, options: Options, now_ms: int, encoder: Encoder
     data = pipeline.spec()
     if data.event_time.unit == "d":
         raise SurecountError("event times in days cannot be generated", _HINT)
-    for field in data.used:
+    for field in data.named:
         if field.is_base64 or field.place.parts == (spec.SCHEMA_MEMBER,):
             raise SurecountError(f"{field_text(field)} cannot be generated", _HINT)
     if encoder is None or encoder.kind == "json-schema":
         return plan(pipeline, options, now_ms)
     places = {
-        field: Declared(encoder.type).find(field.place.parts) for field in data.used if field.place.kind == "value"
+        field: Declared(encoder.type).find(field.place.parts) for field in data.named if field.place.kind == "value"
     }
     checks = [check for field, place in places.items() for check in _checks(data, field, place, encoder.name)]
     source = pipeline.source.model_copy(update={"lenient": False, "check": [*pipeline.source.check, *checks]})

@@ -104,7 +104,7 @@ def _with_fields(
 ) -> Shape:
     required, optional = data.needs(wanting)
     required += tuple(condition.field for condition in conditions if condition.required)
-    always = [field for field in data.used if field.place.kind in ROUTE]
+    always = [field for field in data.named if field.place.kind in ROUTE]
     fields = [*required, *optional, *(condition.field for condition in conditions), *always]
     absent = [condition.field.place for condition in (*conditions, *data.checks) if condition.absent]
     needed = {spot(field) for field in (*required, *always)}

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Any
 
 from surecount.audit.records.rules import Envelope
@@ -24,17 +24,25 @@ def documents_of(pipeline: Pipeline, rejects: Sequence[Reject]) -> list[object]:
 def field_texts(pipeline: Pipeline, name: str, rejects: Sequence[Reject]) -> list[str | None]:
     """Return a field of each reject as text, or None. ``name`` names a key field, or a dotted path in the value."""
     spec = pipeline.spec()
-    places = {field.path: field.place for aggregate in spec.aggregates for field in aggregate.key}
-    place = places.get(name) or Place.dotted(name)
-    if place.kind != "value":
-        return [_of_envelope(reject, place) for reject in rejects]
+    known = {field.place.name: field.places for field in spec.used if field.aliases}
+    known |= {field.path: field.places for aggregate in spec.aggregates for field in aggregate.key}
+    places = known.get(name) or (Place.dotted(name),)
+    if places[0].kind != "value":
+        return [_first(_of_envelope(reject, place) for place in places) for reject in rejects]
     texts = []
-    for reject, document in zip(rejects, documents_of(pipeline, rejects), strict=True):
-        text = _of_document(_parsed(reject) if document is None else document, place)
-        if text is None and spec.cloudevents is not None:  # in binary mode, attributes are headers
-            text = _of_envelope(reject, Place("header", (f"ce_{place.name}",)))
-        texts.append(text)
+    for reject, decoded in zip(rejects, documents_of(pipeline, rejects), strict=True):
+        document = _parsed(reject) if decoded is None else decoded
+        candidates = []
+        for place in places:
+            candidates.append(_of_document(document, place))
+            if spec.cloudevents is not None:  # in binary mode, attributes are headers
+                candidates.append(_of_envelope(reject, Place("header", (f"ce_{place.name}",))))
+        texts.append(_first(candidates))
     return texts
+
+
+def _first(texts: Iterable[str | None]) -> str | None:
+    return next((text for text in texts if text is not None), None)
 
 
 def _of_envelope(reject: Reject, place: Place) -> str | None:

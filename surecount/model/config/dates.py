@@ -39,7 +39,7 @@ def zone_of_dates(spec: Spec) -> str:
     others += [field for aggregate in spec.aggregates for field in (*aggregate.key, *aggregate.measured)]
     others += [one.field for one in spec.transform.inputs] if spec.transform else []
     assert time.field is not None
-    is_shared = time.field.place in {field.place for field in others if field.type != "any"}
+    is_shared = any({*field.places} & {*time.field.places} for field in others if field.type != "any")
     return UNDECIDED if len(zones) > 1 or (is_shared and not time.is_text) else zones.pop()
 
 

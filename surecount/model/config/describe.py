@@ -18,6 +18,11 @@ def place_text(place: Place) -> str:
     return f"header {place.name}" if place.kind == "header" else f"Kafka's {place.kind}"
 
 
+def places_text(field: Field) -> str:
+    """Say where a field is read, with its aliases."""
+    return " or ".join(map(place_text, field.places))
+
+
 def field_text(field: Field) -> str:
     """Describe a key or a sum: ``tax (decimal, scale 2, optional)``."""
     notes = [
@@ -27,7 +32,7 @@ def field_text(field: Field) -> str:
         "optional" if field.optional else "",
         "" if field.default is None else f"default {_bound(field.default, field)}",
         "in base64" if field.is_base64 else "",
-        f"from {place_text(field.at)}" if field.at else "",
+        f"from {places_text(field)}" if field.at or field.aliases else "",
     ]
     return f"{field.name} ({', '.join(filter(None, notes))})"
 
@@ -37,7 +42,7 @@ def time_text(time: EventTime) -> str:
     if time.field is None:
         return "Kafka's timestamp"
     form = f"as {time.format!r}" if time.format else f"in {time.unit}"
-    text = f"{place_text(time.field.place)} {form}"
+    text = f"{places_text(time.field)} {form}"
     if time.zone is None:
         return text
     return f"{text}, in {time.zone} if it has no offset" if time.is_text else f"{text}, on the clock of {time.zone}"
@@ -58,7 +63,7 @@ def condition_text(condition: Condition) -> str:
     rules += [f"begins with {condition.prefix}"] if condition.prefix else []
     rules += ["missing or null"] if condition.absent else []
     optional = "" if condition.required or condition.absent else ", optional"
-    return f"{place_text(field.place)} ({field.type}){optional}: {'; '.join(rules) or 'any value'}"
+    return f"{places_text(field)} ({field.type}){optional}: {'; '.join(rules) or 'any value'}"
 
 
 def _bound(value: str | int | float, field: Field) -> str:

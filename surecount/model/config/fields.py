@@ -39,7 +39,7 @@ _Default = Annotated[str | int | float | bool, one_of_types("a string, a number 
 class Placed(Model):
     """Where a field is in a record."""
 
-    dumped_if_set: ClassVar[tuple[str, ...]] = _PLACES
+    dumped_if_set: ClassVar[tuple[str, ...]] = (*_PLACES, "aliases")
 
     field: FieldPath | None = None
     """The field's name; dots reach into nested objects. Set this, or one of `path`, `kafka` and `header`."""
@@ -49,6 +49,9 @@ class Placed(Model):
     """A part of the Kafka record. The key is read as text. `schema` is the full name of its Avro or Protobuf type."""
     header: FieldName | None = None
     """The name of a Kafka header, which is read as UTF-8 text."""
+    aliases: list[FieldName] = Field(default_factory=list, repr=False)
+    """Other names of the field, with dots as in `field`, or of the header. The first that is present and not null
+    counts. They hold wherever the file names this field."""
 
     @model_validator(mode="after")
     def _has_one_place(self) -> Self:
@@ -62,6 +65,30 @@ class Placed(Model):
         if self.header and self.header.startswith(PREFIX):
             raise ValueError(f"header = {self.header!r}: headers that begin with {PREFIX!r} are surecount's own")
         return self
+
+    @model_validator(mode="after")
+    def _aliases_are_other_names(self) -> Self:
+        if self.aliases and self.kafka is not None:
+            raise ValueError(f"kafka = {self.kafka!r} has no other name; remove aliases")
+        earlier = [self.place]
+        for alias, place in zip(self.aliases, self.alias_places, strict=True):
+            if self.header is not None and alias.startswith(PREFIX):
+                raise ValueError(f"aliases has {alias!r}: headers that begin with {PREFIX!r} are surecount's own")
+            if "" in place.parts:
+                raise ValueError(f"aliases has {alias!r}, which lacks a name before or after a dot")
+            for other in earlier:
+                shared = min(len(place.parts), len(other.parts))
+                if place.parts[:shared] == other.parts[:shared]:
+                    raise ValueError(f"aliases has {alias!r}, which is {other.name!r}, is inside it or contains it")
+            earlier.append(place)
+        return self
+
+    @property
+    def alias_places(self) -> tuple[specs.Place, ...]:
+        """The aliases as the engine's plain values."""
+        if self.header is not None:
+            return tuple(specs.Place("header", (alias,)) for alias in self.aliases)
+        return tuple(map(specs.Place.dotted, self.aliases))
 
     @property
     def place(self) -> specs.Place:
@@ -120,7 +147,7 @@ def _typed(value: str | int | float | bool, field: specs.Field) -> str | int | f
 class KeyField(Placed):
     """A field of a key or of an event id, with its type."""
 
-    dumped_if_set = (*_PLACES, "name", "optional", "default")
+    dumped_if_set = (*Placed.dumped_if_set, "name", "optional", "default")
 
     name: FieldName | None = None
     """The name in results, tables and queries. Default: the path with dots, the header's name, or that of `kafka`."""
@@ -135,7 +162,9 @@ class KeyField(Placed):
         """The field as the engine's plain value."""
         name, at = self._named(self.name)
         kind = "int" if self.kafka == "partition" else self.type
-        return _with_default(specs.Field(name, kind, optional=self.optional, at=at), self.default)
+        return _with_default(
+            specs.Field(name, kind, optional=self.optional, at=at, aliases=self.alias_places), self.default
+        )
 
 
 def key_field(key: str | KeyField) -> specs.Field:
@@ -146,7 +175,7 @@ def key_field(key: str | KeyField) -> specs.Field:
 class SumField(Placed):
     """A field of `sum`, `min`, `max` or `avg`, with its type."""
 
-    dumped_if_set = (*_PLACES, "name", "optional", "round", "default", "base64")
+    dumped_if_set = (*Placed.dumped_if_set, "name", "optional", "round", "default", "base64")
 
     name: FieldName | None = None
     """The name in results, tables and queries. Default: the path with dots, the header's name, or that of `kafka`."""
@@ -199,7 +228,7 @@ def sum_field(total: str | SumField) -> specs.Field:
 class EventTimeField(Placed):
     """The field that holds the event time: an integer since 1970-01-01 UTC, or a text."""
 
-    dumped_if_set = (*_PLACES, "zone", "format", "zone_name")
+    dumped_if_set = (*Placed.dumped_if_set, "zone", "format", "zone_name")
 
     unit: specs.TimeUnit = "ms"
     """Unit of the integer (`d` is days); for a text `rfc3339`, or `iso8601`, which also takes its usual relatives."""

@@ -10,7 +10,7 @@ from pydantic import Field, ModelWrapValidatorHandler, PrivateAttr, ValidationIn
 
 from surecount.errors import SurecountError
 from surecount.model import spec as specs
-from surecount.model.config import dates
+from surecount.model.config import aliases, dates
 from surecount.model.config.aggregate import Aggregate
 from surecount.model.config.audit import Audit
 from surecount.model.config.base import Model, is_stored
@@ -490,6 +490,8 @@ class Pipeline(Model):
             horizon_ms=self.source.horizon,
             transform=self.source.transform_spec(),
         )
+        spec = aliases.applied(spec, aliases.stated(self.source, self.aggregate))
+        event_time = spec.event_time
         if time != "kafka" and time.follows_windows:
             event_time = replace(event_time, date_zone=dates.zone_of_dates(spec))
         # By other rules than the windows', a local time near midnight would count in the wrong day.

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import hashlib
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from surecount.model.config import Job, Pipeline
-from surecount.model.spec import Aggregate, Spec
+from surecount.model.spec import Aggregate, Field, Input, Spec
 from surecount.model.state_rules import StateRules
 
 _OUTPUTS = {"ingest": ("clean", "rejects"), "aggregate": ("results", "corrections", "rejects")}
@@ -37,7 +38,19 @@ def _counting(spec: Spec, aggregate: Aggregate) -> str:
     window = aggregate.window
     bounds = (window.length_ms, window.months, window.anchor_ms, window.anchor_month, window.zone_name)
     conditions = [sorted(map(repr, listed)) for listed in (spec.where, spec.checks, aggregate.where)]
-    return _digest(bounds, conditions, replace(spec.event_time, rules=()), spec.decode, spec.transform)
+    rules = [bounds, conditions, replace(spec.event_time, rules=()), spec.decode, spec.transform]
+    # No repr has aliases. So they leave the digest of the event ids alone, whose values stay the same.
+    deciding = [condition.field for condition in (*spec.where, *spec.checks, *aggregate.where)]
+    deciding += filter(None, [spec.event_time.field])
+    deciding += _fields_of(spec.transform.inputs if spec.transform else ())
+    aliases = sorted({repr(field.places) for field in deciding if field.aliases})
+    return _digest(*rules, *aliases)
+
+
+def _fields_of(inputs: Iterable[Input]) -> Iterator[Field]:
+    for column in inputs:
+        yield column.field
+        yield from _fields_of(column.each)
 
 
 def _digest(*values: object) -> str:

@@ -82,7 +82,7 @@ def with_fitted_format(spec: Spec) -> Spec:
         spec.schemas,
         uses=uses,
         names=frozenset(str(part) for parts, _ in uses for part in parts),
-        time_names=frozenset(map(str, time.place.parts[-1:] if time else ())),
+        time_names=frozenset(str(part) for place in (time.places if time else ()) for part in place.parts[-1:]),
         # The ids in state are hashes of whole keys.
         reads_keys=spec.schemas.registry is not None and all(field.place.kind != "key" for field in spec.event_id),
     )
@@ -97,12 +97,12 @@ def _uses(spec: Spec) -> PathUses:
         fields += [(measure.field, f"{aggregate.name} {measure.kind}") for measure in aggregate.measures]
         fields += [(condition.field, f"{aggregate.name} where") for condition in aggregate.where]
     columns = spec.transform.inputs if spec.transform else ()
-    inputs = [(column.field.place.parts, column) for column in columns if column.field.place.kind == "value"]
+    inputs = [(place.parts, column) for column in columns for place in column.field.places if place.kind == "value"]
     for parts, column in inputs:
-        inputs += [((*parts, 0, *member.field.place.parts), member) for member in column.each]
+        inputs += [((*parts, 0, *place.parts), member) for member in column.each for place in member.field.places]
     # A transform may return a column under the name of an input, so other uses of that name say nothing.
     given = {parts: "transform" for parts, _ in inputs}
-    paths = [(field.place.parts, use) for field, use in fields if field and field.place.kind == "value"]
+    paths = [(place.parts, use) for field, use in fields if field for place in field.places if place.kind == "value"]
     return frozenset((*given.items(), *((parts, use) for parts, use in paths if parts not in given)))
 
 

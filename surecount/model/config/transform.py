@@ -45,7 +45,7 @@ class InputField(Placed):
         """The field as the engine's plain value."""
         name, at = self._named(self.name)
         kind = "int" if self.kafka == "partition" else self.type
-        field = specs.Field(name, kind, self.scale, self.optional, self.round, at)
+        field = specs.Field(name, kind, self.scale, self.optional, self.round, at, aliases=self.alias_places)
         return specs.Input(field, self.array or bool(self.each), inputs(self.each, "each"))
 
 

@@ -38,8 +38,8 @@ class Reading:
 
     @property
     def id_fields(self) -> tuple[Field, ...]:
-        """The fields of ``source.event_id``."""
-        return self._spec.event_id
+        """The fields of ``source.event_id``. An alias makes no other ids, so they have none."""
+        return tuple(replace(field, aliases=()) for field in self._spec.event_id)
 
     @cached_property
     def is_usable(self) -> bool:

@@ -71,6 +71,7 @@ CHANGES: dict[str, dict[str, Edits]] = {
         "decimal": _amount(field="price", type="decimal", scale=1, round="half-up"),
         "optional": _amount(field="amount", optional=True),
         "default": _amount(field="amount", default=7),
+        "aliases": _amount(field="volume", aliases=["size"]),
         "base64": _amount(field="packed", type="decimal", base64=True),
     },
     "key": {

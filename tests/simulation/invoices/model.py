@@ -153,7 +153,8 @@ class _Reader:
         if "kafka" in field:
             return self._record.key
         [name] = field.get("path") or [field["field"]]
-        return self._fields.get(name)
+        values = map(self._fields.get, (name, *field.get("aliases", ())))
+        return next((value for value in values if value is not None), None)
 
     def _value(self, field: str | Mapping[str, Any], usual_type: str) -> Any:
         field = {"field": field} if isinstance(field, str) else field

@@ -63,7 +63,7 @@ def test_two_kinds_of_event_do_not_reject_each_other():
 @pytest.mark.parametrize(
     ("value", "setting"),
     [
-        ({"ts": TIME}, "optional = true"),
+        ({"ts": TIME}, "its new name in aliases, if it was renamed,"),
         ({"ts": TIME, "n": "40"}, "source.lenient = true"),
         ({"ts": TIME, "n": 1.5}, 'type = "decimal" with a scale'),
         ({"ts": "2026-10-01 09:00:00", "n": 1}, 'unit = "iso8601" with a zone'),

@@ -75,7 +75,7 @@ def dates_at(parts: Parts, event_time: EventTime) -> EventTime | None:
     """
     if event_time.date_zone is None or event_time.field is None or event_time.is_text:
         return None
-    return event_time.of_dates if event_time.field.place == Place("value", tuple(parts)) else None
+    return event_time.of_dates if Place("value", tuple(parts)) in event_time.field.places else None
 
 
 def decimal(unscaled: bytes, scale: int) -> int | Decimal:

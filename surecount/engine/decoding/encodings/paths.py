@@ -49,8 +49,8 @@ class Node:
 
     def _add_arrays(self, inputs: Sequence[Input]) -> None:
         for one in inputs:
-            if one.field.place.kind == "value":
-                node = self.at(one.field.place.parts)
+            for place in one.field.places if one.field.place.kind == "value" else ():
+                node = self.at(place.parts)
                 if one.is_array:
                     node.items = node.items or Node()
                     node.items._add_arrays(one.each)
