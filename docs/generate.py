@@ -33,6 +33,9 @@ A pipeline is one TOML file, or [a Python file](python.md).
 - Durations are a number with `ms`, `s`, `min`, `h` or `d`: `"5 s"`. Sizes have `B`, `KiB`, `MiB` or `GiB`.
 - Field names with dots reach into nested objects: `"customer.id"`.
 - `NAME` in a default is the pipeline's name.
+- `${VARIABLE}` is an environment variable: in `name`, topics, addresses, stores, and the settings that end in `_file`.
+  An unset one is an error. Rules and secrets take none. Jobs get the values, so only `flink run` and applications need
+  the variables. A variable that is the folder of a certificate, password or token is read on each machine.
 
 `surecount check` also prints what follows from a file:
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import tomllib
 from collections.abc import Callable
 from functools import partial
@@ -15,7 +16,7 @@ from pydantic import TypeAdapter, ValidationError
 from surecount import pipelines
 from surecount._util import text_files
 from surecount.errors import SurecountError
-from surecount.model.config import python_files
+from surecount.model.config import python_files, variables
 from surecount.model.config.base import STORED, files_in
 from surecount.model.config.names import PipelineName
 from surecount.model.config.pipeline import Pipeline
@@ -43,13 +44,23 @@ def load(path: Path) -> Pipeline:
         kind = "JSON" if path.suffix == ".json" else "TOML"
         raise SurecountError(f"{path}: not valid {kind}: {error}") from error
     with files_in(path.parent):
-        return parse(data, str(path))
+        return _from_file(data, lambda _: str(path))
 
 
 def from_python(pipeline: pipelines.Pipeline) -> Pipeline:
     """Validate a pipeline that is written in Python. Raises SurecountError that names file and line."""
     with files_in(pipeline.file.parent):
-        return _validate(python_files.content_of(pipeline), partial(python_files.origin_of, pipeline), stored=False)
+        return _from_file(python_files.content_of(pipeline), partial(python_files.origin_of, pipeline))
+
+
+def _from_file(data: dict[str, Any], origin_of: Callable[[python_files.Location], str]) -> Pipeline:
+    try:
+        data = variables.expanded(data, os.environ)
+    except RecursionError:
+        raise SurecountError(f"{origin_of(())}: its arrays or tables are nested too deeply") from None
+    except variables.VariableError as error:
+        raise SurecountError(f"{origin_of(error.location)}: {_setting_at(error.location)}: {error}") from error
+    return _validate(data, origin_of, stored=False)
 
 
 def resolve(pipeline: pipelines.Pipeline | str | PathLike[str]) -> tuple[Pipeline, Path]:
@@ -100,10 +111,15 @@ def _relevant(error: ValidationError) -> list[Any]:
     return list(chosen.values())
 
 
-def _explain(origin: str, entry: Any) -> str:
+def _setting_at(location: python_files.Location) -> str:
     where = ""
-    for part in entry["loc"]:
+    for part in location:
         where += f"[{part}]" if isinstance(part, int) else f".{part}" if where else str(part)
+    return where
+
+
+def _explain(origin: str, entry: Any) -> str:
+    where = _setting_at(entry["loc"])
     message = entry["msg"].removeprefix("Value error, ")
     match entry["type"]:
         case "missing":
