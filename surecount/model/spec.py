@@ -40,6 +40,8 @@ HASHED: Final = "hashed"
 
 RECORD_COLUMN = "_record"
 """The column of a transform's tables that says which record a row comes from."""
+TIME_COLUMN = "_time"
+"""The column of a transform's table with the event time that a record has without the function."""
 SCHEMA_MEMBER = "$record type"
 """The member of an Avro or Protobuf record that has the full name of its type. No field can be named so."""
 
@@ -532,6 +534,11 @@ class Spec:
         """Each field that a format has to find: the named ones, and their alternatives."""
         alternatives = [alternative for field in self.named for alternative in field.alternatives]
         return tuple(dict.fromkeys((*self.named, *alternatives)))
+
+    @cached_property
+    def has_time_column(self) -> bool:
+        """Whether a transform gets :data:`TIME_COLUMN`. It would hide a field of that name, which goes first."""
+        return all(TIME_COLUMN not in (field.name, field.place.name) for field in self.named)
 
     @cached_property
     def id_texts(self) -> tuple[Field, ...]:

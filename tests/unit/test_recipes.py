@@ -5,11 +5,13 @@ from __future__ import annotations
 import json
 import re
 import runpy
+import shutil
 import sys
 
 import pytest
 
 from surecount._util.places import PROJECT
+from surecount.errors import SurecountError
 from surecount.testing import Record, run
 
 PAGE = (PROJECT / "docs/guides/recipes.md").read_text(encoding="utf-8")
@@ -26,13 +28,14 @@ def totals(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(sys, "path", [*sys.path])
 
-    def of(recipe, values):
+    def of(recipe, values, rejects=()):
         outcome = run(f"{recipe}.toml", [Record(value, 1_780_000_000_000) for value in values])
-        assert outcome.rejects == []
+        assert [reject.record for reject in outcome.rejects] == [*rejects]
         return outcome.totals()
 
     yield of
-    sys.modules.pop("batches", None)
+    for module in ("batches", "tariff", "ads"):
+        sys.modules.pop(module, None)
 
 
 def usage(recipe, rows):
@@ -73,3 +76,34 @@ def test_a_batch_counts_each_event_in_its_month_and_once(totals):
     second = BATCH | {"batch": "b2", "events": events}
     rows = totals("batches", [BATCH, second, second, BATCH])
     assert [(row["start"], row["count"], row["sum"]["tokens"]) for row in rows] == [(APRIL, 2, 42), (MAY, 1, 500)]
+
+
+def test_a_record_gets_the_one_price_that_holds_at_its_time(totals):
+    call = {"customer": "acme", "model": "large", "tokens": 1_000}
+    calls = [
+        call | {"time": "2026-04-14T23:59:59.999Z"},
+        call | {"time": "2026-04-15T02:00:00+02:00", "tokens": 10},
+        call | {"time": "2025-12-31T23:59:59Z"},
+        call | {"time": APRIL, "model": "unknown"},
+    ]
+    [row] = totals("tariff", calls, rejects=[2, 3])
+    assert (row["count"], row["sum"]["cents"]) == (2, 2_030)
+
+
+def test_two_prices_at_once_are_refused(totals, tmp_path):
+    (tmp_path / "tariff.csv").write_text(FILES["tariff.csv"] + "large,2026-04-15T00:00:00Z,4\n")
+    with pytest.raises(SurecountError, match="two prices at once"):
+        totals("tariff", [])
+
+
+@pytest.mark.usefixtures("totals")
+def test_the_ad_example_counts_no_view_twice(tmp_path):
+    folder = shutil.copytree(PROJECT / "examples/ads", tmp_path / "example")
+    records = [Record(line) for line in (folder / "events.jsonl").read_text().splitlines()]
+    outcome = run(folder / "ads.py", records)
+    assert sum(result["count"] for result in outcome.results) == len(outcome.accepted) == 5
+
+    with (folder / "campaigns.csv").open("a") as campaigns:
+        campaigns.write("ad-1,coats\n")
+    with pytest.raises(SurecountError, match="lists an ad twice"):
+        run(folder / "ads.py", records)

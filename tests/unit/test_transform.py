@@ -24,7 +24,7 @@ from surecount.engine.decoding.decode import Batch, Decoder
 from surecount.engine.fields.record_batches import read_batch, read_records
 from surecount.errors import Retry, SurecountError
 from surecount.feed.encoders.values import zigzag
-from surecount.feed.rejects.event_ids import EventIds
+from surecount.feed.rejects.event_ids import EventIds, of_texts
 from surecount.feed.rejects.reading import Reject
 from surecount.model import config
 from surecount.testing import stack
@@ -133,9 +133,58 @@ def test_job_and_audit_give_the_function_the_same_table(monkeypatch, scanner):
     record = {"d": "1" * 36 + ".25", "spans": [{"points": [{"n": [5], "f": [1.5, 2]}]}, None]}
     assert reasons(pipeline, record) == [None]
     spans = [{"points": [{"n": 5, "f": [1.5, 2.0]}]}, None]
-    assert got[0].to_pylist() == [{"d": Decimal("1" * 36 + ".3"), "b": None, "spans": spans, "_record": 0}]
+    [row] = got[0].to_pylist()
+    assert row.pop("_time").timestamp() * 1000 == NOW + 10**6
+    assert row == {"d": Decimal("1" * 36 + ".3"), "b": None, "spans": spans, "_record": 0}
     Decoder(pipeline.spec())(scanned(scanner, pipeline.spec(), [dump(record)]))
     assert [table.equals(got[0]) for table in got] == [True] * 3
+
+
+@pytest.mark.parametrize(
+    ("source", "records", "times"),
+    [
+        (
+            {"event_time": {"field": "ts", "aliases": ["at"]}},
+            [{"ts": NOW}, {"at": NOW + 10**10}, {}, {"ts": "x"}, {"ts": -1}, {"ts": NOW // 1000}, {"ts": 10**30}],
+            [NOW, NOW + 10**10, None, None, None, None, None],
+        ),
+        (
+            {"event_time": {"field": "ts", "unit": "s"}, "lenient": True},
+            [{"ts": f"{NOW // 1000}.5"}, {"ts": ""}, {"ts": "x"}],
+            [NOW // 1000 * 1000 + 500, None, None],
+        ),
+        (
+            {"event_time": {"field": "t.s", "unit": "iso8601", "zone": "Europe/Berlin"}},
+            [{"t": {"s": "1971-01-01 01:00:00"}}, {"t": {"s": "soon"}}, {"t": {"s": 5}}, {"t": 5}],
+            [365 * 86_400_000, None, None, None],
+        ),
+    ],
+)
+def test_the_function_gets_the_event_time_that_a_record_has_itself(monkeypatch, scanner, source, records, times):
+    got = []
+    fields = [{"field": "a", "optional": True}]
+    pipeline = with_function(monkeypatch, lambda table: got.append(table) or table, fields, **source)
+    reasons(pipeline, *records)
+    Decoder(pipeline.spec())(scanned(scanner, pipeline.spec(), [*map(dump, records)]))
+    assert [table.column_names for table in got] == [["a", "_time", "_record"]] * 3
+    assert {table["_time"].type for table in got} == {pa.timestamp("ms", "UTC")}
+    assert [table.sort_by("_record")["_time"].cast(pa.int64()).to_pylist() for table in got] == [times] * 3
+
+
+def test_a_field_with_the_name_of_the_time_column_is_not_hidden(monkeypatch):
+    pipeline = with_function(monkeypatch, lambda table: table, event_time={"field": "_time"})
+    assert reasons(pipeline, {"a": "x", "_time": NOW}) == [None]
+
+
+def test_commands_read_an_id_that_the_function_makes_of_the_time(monkeypatch):
+    def with_id(table):
+        return table.append_column("id", table["_time"].cast(pa.int64()).cast(pa.string()))
+
+    pipeline = with_function(monkeypatch, with_id, event_time={"field": "ts"}, event_id="id")
+    stored = SimpleNamespace(
+        value=dump({"a": "x", "ts": NOW}), key=None, headers=[], reason="", header=lambda _: "", number=lambda _: 0
+    )
+    assert EventIds(pipeline.spec()).of([stored]) == [of_texts([str(NOW)])]
 
 
 @pytest.mark.parametrize(

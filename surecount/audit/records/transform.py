@@ -6,6 +6,7 @@ The audit calls the same function of the user as the job. It makes the function'
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import lru_cache
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -14,20 +15,23 @@ import numpy as np
 import pyarrow as pa
 
 from surecount.audit.records import fast_json, reasons
+from surecount.audit.records.event_times import is_kafka_time
 from surecount.audit.records.judged import Judged
 from surecount.audit.records.reasons import RejectedError
-from surecount.audit.records.rules import Envelope, Parts, Reader
+from surecount.audit.records.rules import MISSING, Envelope, Parts, Reader, Slot, find, first_present
 from surecount.audit.records.schema_formats import DocumentPaths
 from surecount.audit.records.transform_table import InputColumn, in_envelopes
 from surecount.audit.records.user_code import call_user_code, load
 from surecount.audit.records.values import MISTYPED
 from surecount.audit.records.wide_ints import Ints, Mask
-from surecount.model.spec import RECORD_COLUMN
+from surecount.model.spec import RECORD_COLUMN, TIME_COLUMN
 
 if TYPE_CHECKING:
     from surecount.model.spec import Transform
 
 _DECIMAL_DIGITS = (38, 37, 24, 18, 12, 9)
+_UNSTAMPED = -1
+"""In place of Kafka's timestamp, so that the time that the function gets depends on the record alone."""
 
 
 @dataclass(frozen=True)
@@ -104,7 +108,39 @@ class Transformer:
             column.field.name: pa.array([values[number] for number in numbers], column.arrow)
             for values, column in zip(columns, self._columns, strict=True)
         }
+        if self._reader.spec.has_time_column:
+            arrays[TIME_COLUMN] = pa.array(self._times(records, numbers), pa.timestamp("ms", "UTC"))
         return pa.table({**arrays, RECORD_COLUMN: pa.array(numbers, pa.int64())})
+
+    def _times(self, records: Records, numbers: Sequence[int]) -> list[int | None]:
+        """The event times that some records have by themselves; None for one that is missing or invalid."""
+        slot, event_times = self._reader.time_slot, self._reader.event_times
+        if slot is None:
+            stamps = records.timestamps_ms[numbers].tolist()
+            return [stamp if is_kafka_time(stamp) else None for stamp in stamps]
+        if slot.parts is None:
+            return [self._time(slot, records, number) for number in numbers]
+        written = slot.type.read_all(
+            slot.type.first_of([records.at_path[one.parts or ()] for one in (slot, *slot.aliases)])
+        )
+        column, is_valid = event_times.read_all(written.values, np.full(len(written.values), _UNSTAMPED))
+        needs_reference = (records.doubtful | ~(is_valid | written.empty)).tolist()
+        times = np.where(is_valid, column, None).tolist()
+        return [self._time(slot, records, number) if needs_reference[number] else times[number] for number in numbers]
+
+    def _time(self, slot: Slot, records: Records, number: int) -> int | None:
+        """As :meth:`_times`, for one record."""
+
+        def at(name: Slot) -> object:
+            if name.parts is None:
+                return records.envelopes[number].at(name.place)
+            return find(records.document(number), name.parts)
+
+        with suppress(RejectedError):
+            value = first_present(at(slot), map(at, slot.aliases), slot.type)
+            if value is not MISSING and value is not MISTYPED and not slot.type.is_null(value):
+                return self._reader.event_times.read(slot.type.read(value), _UNSTAMPED)
+        return None
 
     def _events(self, table: pa.Table, rejected: dict[int, str]) -> Iterator[_Made]:
         """Call the function. A table on which it fails is halved, until it fails on a record alone."""
@@ -130,7 +166,8 @@ class Transformer:
             except pa.ArrowInvalid as error:
                 if "precision out of range" not in str(error):
                     raise
-            types = [*((one.field.name, one.with_digits(digits)) for one in self._columns), (RECORD_COLUMN, pa.int64())]
+            types = {column.name: column.type for column in records.schema}
+            types |= {one.field.name: one.with_digits(digits) for one in self._columns}
             table = records.take([*range(records.num_rows)]).cast(pa.schema(types))
         return self._function(table)
 

@@ -108,7 +108,7 @@ class _Decoding:
         rows = ~self._is_tombstone & (self._sizes <= self._spec.max_value_bytes) & ~self._is_withheld
         parts: Iterable[formats.Part] = map(self._with_aliases, self._format.parts(batch, rows))
         if function is not None:
-            self._events = transform.Events(function, self._spec, self, [*parts], rows)
+            self._events = transform.Events(function, self._spec, self, [*parts], rows, batch.kafka_ms)
             for part in self._events.dropped():
                 self._drop(*part, is_left)
             parts = self._events.parts()

@@ -15,7 +15,7 @@ from typing import Any, Protocol
 import numpy as np
 import pyarrow as pa
 
-from surecount.engine.decoding import decimal_room, transform_inputs, user_tables, verdicts
+from surecount.engine.decoding import decimal_room, transform_inputs, transform_times, user_tables, verdicts
 from surecount.engine.decoding.column_rules import Bools, ColumnSource
 from surecount.engine.decoding.formats import Part
 from surecount.engine.decoding.own_decode import rejecting, resolve
@@ -25,7 +25,7 @@ from surecount.engine.fields.numbers import Int64s
 from surecount.engine.fields.reasons import RejectedError
 from surecount.engine.fields.tokens import TokenColumn
 from surecount.engine.fields.typed_columns import TypedColumn
-from surecount.model.spec import RECORD_COLUMN, Field, Spec, Transform
+from surecount.model.spec import RECORD_COLUMN, TIME_COLUMN, Field, Spec, Transform
 
 _PARTS = 8
 """A table on which the function raises is divided into this many."""
@@ -119,10 +119,14 @@ class Records(Protocol):
 class Events:
     """The events of the wanted records of one batch. ``parts`` are their columns, as far as the format has them."""
 
-    def __init__(self, function: Function, spec: Spec, batch: Records, parts: Sequence[Part], is_wanted: Bools) -> None:
+    def __init__(
+        self, function: Function, spec: Spec, batch: Records, parts: Sequence[Part], is_wanted: Bools, kafka_ms: Int64s
+    ) -> None:
         self._spec, self._batch, self._parts = spec, batch, parts
         self._failed: dict[int, RejectedError] = {}
         records = self._records(function.transform, is_wanted)
+        if spec.has_time_column:
+            records = self._with_times(records, kafka_ms)
         self._made = _joined([*function(records, self._failed)]) if records.num_rows else []
         self._is_dropped = np.zeros(len(is_wanted), bool)
         self._is_dropped[records.column(RECORD_COLUMN).to_numpy()] = True
@@ -138,8 +142,7 @@ class Events:
             source = self._batch.source(transform_inputs.source_of(contents, self._spec), rows)
             tables = [transform_inputs.of_columns(inputs, self._spec, Part(source, rows, rows >= 0), contents)]
         else:
-            parts = [part._replace(columns=self._batch.source(part.columns, part.rows)) for part in self._parts]
-            tables = [transform_inputs.of_columns(inputs, self._spec, part) for part in parts]
+            tables = [transform_inputs.of_columns(inputs, self._spec, part) for part in self._with_envelopes()]
         for table in tables:
             is_left[table.column(RECORD_COLUMN).to_numpy()] = False
         is_left[[*self._failed]] = False
@@ -147,6 +150,15 @@ class Events:
         if singles or not tables:
             tables.append(transform_inputs.of_values(inputs, singles))
         return pa.concat_tables(tables).combine_chunks()
+
+    def _with_envelopes(self) -> list[Part]:
+        return [part._replace(columns=self._batch.source(part.columns, part.rows)) for part in self._parts]
+
+    def _with_times(self, records: pa.Table, kafka_ms: Int64s) -> pa.Table:
+        """Add the event times before the last column, which names the records."""
+        rows = records.column(RECORD_COLUMN).to_numpy()
+        times = transform_times.column(self._spec, rows, kafka_ms, self._with_envelopes(), self._record)
+        return records.add_column(records.num_columns - 1, TIME_COLUMN, times)
 
     def _read(self, rows: Bools, read: Callable[[int], Mapping[str, Any]]) -> dict[int, Mapping[str, Any]]:
         """Read records one by one, and note those that are rejected."""

@@ -33,7 +33,7 @@ class EventIds:
     """Reads ids of 16 bytes. Importing the user's decode function may raise any exception."""
 
     def __init__(self, spec: Spec) -> None:
-        self._fields, self._has_events = spec.event_id, spec.transform is not None
+        self._fields = spec.event_id
         self.reach_ms = spec.max_ahead_ms + spec.horizon_ms
         """The Kafka timestamp of a copy is at most so much before its event's time."""
         is_plain = spec.format.kind in ("json", "cloudevents") and not spec.transform
@@ -48,19 +48,24 @@ class EventIds:
         inputs = [one.field for one in spec.transform.inputs] if spec.transform else []
         time_field, places = spec.event_time.field, {field.place for field in (*spec.event_id, *inputs)}
         has_time = spec.schemas is not None and time_field is not None and time_field.place in places
-        rules |= {"max_ahead_ms": MAX_EVENT_TIME_MS} if has_time else {"event_time": EventTime()}
-        self._only_ids = Decoder(replace(spec, aggregates=count_all, **rules))
+        timed = replace(spec, aggregates=count_all, max_ahead_ms=MAX_EVENT_TIME_MS, **rules)
+        self._only_ids = Decoder(timed if has_time else replace(timed, event_time=EventTime()))
+        self._timed_ids = Decoder(timed) if spec.transform else None
         self._all_rules = Decoder(spec)
 
     def of(self, records: Sequence[Reject]) -> list[bytes | None]:
         """Return the id of each record, or None if it has none that can be read."""
         if not self._fields:
             return [*_split(of_origins(record.stated_origin for record in records))]
-        ids = self._decoded(self._only_ids, records, [clock.now_ms()] * len(records))
+        if self._timed_ids is None:
+            return self._decoded(self._only_ids, records, [clock.now_ms()] * len(records))
+        # A transform gets the event time, and its events may depend on that. But a record without one has an id, too.
+        ids = self._decoded(self._timed_ids, records, [*map(replayed_ms, records)])
         # Filtered events may have another id than the events of their record that count, or none.
-        if self._has_events and (rows := [row for row, found in enumerate(ids) if found is None]):
-            again = self._decoded(self._all_rules, [records[row] for row in rows], [clock.now_ms()] * len(rows))
-            for row, found in zip(rows, again, strict=True):
+        for decoder, ms_of in ((self._all_rules, replayed_ms), (self._only_ids, lambda _: clock.now_ms())):
+            rows = [row for row, found in enumerate(ids) if found is None]
+            left = [records[row] for row in rows]
+            for row, found in zip(rows, self._decoded(decoder, left, [*map(ms_of, left)]) if left else (), strict=True):
                 ids[row] = found
         return ids
 

@@ -277,7 +277,7 @@ SEEN = []
 
 
 def looking(records):
-    SEEN.extend(records.drop_columns("_record").to_pylist())
+    SEEN.extend(records.drop_columns(["_time", "_record"]).to_pylist())
     return records
 
 
