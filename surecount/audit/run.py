@@ -25,6 +25,7 @@ from surecount.audit.records.times import format_rfc3339
 from surecount.audit.subtotals.store import Subtotals
 from surecount.audit.tasks.pool import Pool
 from surecount.audit.tasks.work import Runner
+from surecount.history import run_code
 from surecount.history.cuts.aborted_results import WaitingOutputError
 from surecount.history.cuts.waiting_output import AskFlink, WaitingOutput
 from surecount.history.evidence.input import noted
@@ -132,6 +133,7 @@ def audit(
 
     # 7. Report the books, with the losses, and with the windows that they cover.
     if not report.balanced:
+        doubts += run_code.notes_on(past.versions)
         notes += dict.fromkeys(doubts)
     report = joined([report], losses, notes)
     if between is not None:

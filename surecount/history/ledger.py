@@ -132,7 +132,7 @@ def versions(job: Job, runs: Sequence[Run]) -> list[ConfigVersion]:
             started_ms = None if is_copied else run.started_ms
             version = ConfigVersion(pipeline, begin, run.limits, is_recorded, started_ms, began_ms=run.started_ms)
             version = replace(version, has_earlier_ids=has_earlier_ids, has_short_sets=has_short_sets)
-            found.append(replace(version, code=run.code.digest))
+            found.append(replace(version, code=run.code.digest, archive=run.archive))
         elif _sources(pipeline) != _sources(found[-1].pipeline):  # `audit --follow` takes its topics from there
             found[-1] = replace(found[-1], pipeline=pipeline)
         last = rules

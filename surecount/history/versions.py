@@ -40,6 +40,8 @@ class ConfigVersion:
     has_earlier_ids: bool = False
     code: str = ""
     """The digest of the user's code and files in its runs. It is empty without any."""
+    archive: run_ledger.CodeArchive | None = field(default=None, compare=False, kw_only=True)
+    """Where that code is kept. :mod:`surecount.history.run_code` imports it."""
     has_short_sets: bool = False
     """Whether its release kept distinct values only for ``source.horizon``, although a window was longer."""
 
@@ -115,6 +117,11 @@ class Past:
 NO_PAST = Past()
 History = Mapping[str, Past]
 """What the ledger knows about each job, by short name."""
+
+
+def aggregate_versions(history: History | None) -> Sequence[ConfigVersion]:
+    """The configurations of the aggregate job. There are none without a run ledger."""
+    return (history or {}).get("aggregate", NO_PAST).versions
 
 
 class ConfigVersions:

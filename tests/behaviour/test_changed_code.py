@@ -123,15 +123,15 @@ def test_records_on_which_the_earlier_code_has_failed_need_a_recount(simulate):
     assert biller.proven_total() == 80
 
 
-def test_code_that_accepts_other_records_needs_a_rebuild(simulate):
+def test_code_that_accepts_other_records_needs_only_a_recount(simulate):
     biller = Biller(simulate, tariff=TARIFF.replace("FACTOR))", 'pc.if_else(pc.equal(rows["units"], 7), None, 10)))'))
     biller.send(7)
     biller.deploy("tariff.py", TARIFF)
     biller.skip_to("2025-02-03")
 
     refusal = biller.refusal(*CLOSE, "--accept", "open_rejects")
-    assert "`surecount rebuild PIPELINE" in refusal and "surecount recount" not in refusal
-    biller.rebuild()
+    assert "`surecount recount PIPELINE" in refusal and "rebuild" not in refusal
+    biller.command("recount", *JANUARY, *REASON)
     assert biller.proven_total() == 80
 
 
@@ -155,7 +155,7 @@ def skip_with_both_times(owner, date):
     owner.send(0, customer="clock", ordered=owner.world.now_ms)
 
 
-def test_subtotals_and_proofs_hold_only_for_the_code_that_has_counted_them(simulate):
+def test_files_that_no_job_runs_change_no_audit_but_hold_a_close_back(simulate):
     biller = Biller(simulate)
     biller.deploy("factor.txt", "2")
     biller.skip_to("2025-02-03")
@@ -164,7 +164,8 @@ def test_subtotals_and_proofs_hold_only_for_the_code_that_has_counted_them(simul
     assert biller.ask("audit")["subtotals"]["read"] == 0
 
     biller.write("factor.txt", "10")  # right for the job's outputs, but not for the recount
-    assert "recount_differs" in {one["kind"] for one in biller.ask("audit", expect=1)["differences"]}
+    assert biller.ask("audit")["subtotals"]["read"] == 0
+    biller.command("audit", "--fresh")
     assert "the jobs run other code" in biller.refusal(*CLOSE)
 
     biller.write("factor.txt", "2")

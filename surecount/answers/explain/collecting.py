@@ -23,6 +23,7 @@ from surecount.cluster.kafka.needles import Needles, sift
 from surecount.cluster.kafka.partition import TopicPartition
 from surecount.cluster.kafka.reader import offset_of
 from surecount.errors import SurecountError
+from surecount.history import run_code
 from surecount.history.dropped import KEPT, UNKNOWN, UNREAD
 from surecount.history.earlier_ids import pipeline_of_recount
 from surecount.history.journal.entries import EventId, Origin, Recount
@@ -93,13 +94,13 @@ class Judges:
     def __init__(self, pipeline: Pipeline, history: Mapping[str, Past], judge: type[Judge] = Judge) -> None:
         self._pipeline, self._judge = pipeline, judge
         counting = history.get("aggregate", NO_PAST).versions or [ConfigVersion(pipeline)]
-        self.counting = [judge(one.pipeline, one.pipeline.aggregate_spec()) for one in counting]
+        self.counting = [judge(one.pipeline, run_code.aggregate_spec_of(one)) for one in counting]
         self.counting_at = self.first_at = ConfigVersions(counting)
         self.first = self.counting
         """Those of the job that reads the raw topics."""
         if pipeline.has_ingest:
             ingest = history.get("ingest", NO_PAST).versions or [ConfigVersion(pipeline)]
-            self.first = [judge(one.pipeline, one.pipeline.spec()) for one in ingest]
+            self.first = [judge(one.pipeline, run_code.spec_of(one)) for one in ingest]
             self.first_at = ConfigVersions(ingest)
         self._reading = history.get(pipeline.reading_job.short_name, NO_PAST).versions
         self._recounts: dict[int, Judge] = {}
@@ -108,7 +109,8 @@ class Judges:
         """The configuration by which a recount has counted."""
         if entry.number not in self._recounts:
             pipeline = pipeline_of_recount(entry, self._pipeline, self._reading)
-            self._recounts[entry.number] = self._judge(pipeline, pipeline.spec())
+            spec = run_code.spec_of_recount(entry, pipeline.spec(), self._reading)
+            self._recounts[entry.number] = self._judge(pipeline, spec)
         return self._recounts[entry.number]
 
     def plans(self, aggregate: str, recounts: Iterable[Recount] = ()) -> list[AggregatePlan]:

@@ -33,6 +33,7 @@ from surecount.audit.records.truth import Truth
 from surecount.audit.scratch.spill import Rows, Spill, rows_of
 from surecount.cluster.kafka.alignment import Run
 from surecount.cluster.kafka.partition import TopicPartition
+from surecount.history import run_code
 from surecount.history.versions import ConfigVersion, ConfigVersions
 from surecount.model.spec import NEVER
 
@@ -64,13 +65,13 @@ class RawIntake:
         of_range: TimedAccounts | None = None,
     ) -> None:
         self._of_range = of_range
-        self._own_times = [OwnTimes(pipeline, version.pipeline.spec(), envelope_of) for version in versions]
+        self._own_times = [OwnTimes(pipeline, run_code.spec_of(version), envelope_of) for version in versions]
         self._copies = copies
         self._before = before
         self.records: Counter[str] = Counter()
         self.raw, self.spill, self.beginnings, self.differences = raw, spill, beginnings, differences
         self._markers, self._versions = markers, ConfigVersions(versions)
-        self._truths = [Truth(pipeline, spec=version.pipeline.spec()) for version in versions]
+        self._truths = [Truth(pipeline, spec=run_code.spec_of(version)) for version in versions]
         self._limits = [one.limit_of(one.pipeline.topics.clean, one.pipeline.topics.duplicates) for one in versions]
         ingested = pipeline.ingested_topics
         self._replay = pipeline.topics.replay

@@ -51,14 +51,19 @@ class OwnTimes:
 
     @cached_property
     def _truth(self) -> Truth:
-        only_time = replace(
-            self._spec,
-            aggregates=(Aggregate("all", (), (), 1),),
-            checks=(),
-            where=(),
-            event_id=(),
-            max_value_bytes=sys.maxsize,
-            max_result_bytes=None,
-            max_ahead_ms=MAX_EVENT_TIME_MS,
-        )
-        return Truth(self._pipeline, spec=only_time)
+        return time_reader(self._pipeline, self._spec)
+
+
+def time_reader(pipeline: Pipeline, spec: Spec) -> Truth:
+    """A reader with one aggregate, which accepts each record whose event time ``spec`` can read."""
+    only_time = replace(
+        spec,
+        aggregates=(Aggregate("all", (), (), 1),),
+        checks=(),
+        where=(),
+        event_id=(),
+        max_value_bytes=sys.maxsize,
+        max_result_bytes=None,
+        max_ahead_ms=MAX_EVENT_TIME_MS,
+    )
+    return Truth(pipeline, spec=only_time)

@@ -36,6 +36,7 @@ from surecount.audit.subtotals.timeline import EMPTY, Timeline, timeline_of
 from surecount.audit.subtotals.times import times_of
 from surecount.cluster.kafka.alignment import Run
 from surecount.cluster.kafka.reader import offset_of, partition_of
+from surecount.history import run_code
 from surecount.history.dropped import Fates
 from surecount.history.versions import ConfigVersion, ConfigVersions
 from surecount.model.spec import NEVER
@@ -251,10 +252,10 @@ def record_id(message: Message) -> RecordId:
 
 def own_times_of(version: ConfigVersion) -> OwnTimes:
     """Reads the times of the records that an aggregate job with this configuration counts nowhere."""
-    return OwnTimes(version.pipeline, version.pipeline.aggregate_spec(), envelope_of)
+    return OwnTimes(version.pipeline, run_code.aggregate_spec_of(version), envelope_of)
 
 
 def _truth(version: ConfigVersion) -> Truth:
     pipeline = version.pipeline
     limit = version.limit_of(pipeline.topics.results, pipeline.topics.corrections)
-    return Truth(pipeline, spec=replace(pipeline.aggregate_spec(), max_result_bytes=limit))
+    return Truth(pipeline, spec=replace(run_code.aggregate_spec_of(version), max_result_bytes=limit))

@@ -22,6 +22,7 @@ from surecount.audit.records.wide_ints import Ints, Mask
 from surecount.audit.records.windows import windows_of
 from surecount.audit.scratch.spill import Rows
 from surecount.audit.subtotals.id_rows import ACCEPTED, FILTERED, INVALID, IdRows
+from surecount.history import run_code
 from surecount.history.dropped import DUPLICATE, KEPT, UNKNOWN
 from surecount.history.versions import ConfigVersion
 from surecount.model.spec import NEVER, Spec
@@ -170,7 +171,7 @@ def screen(rows: Rows, is_earlier: Mask, likeness: Likeness) -> Screening:
 
 
 def _digests(present: Spec, version: ConfigVersion) -> Digests:
-    earlier = version.pipeline.spec()
+    earlier = run_code.spec_of(version)
     if version.has_earlier_ids:
         return "none"
     # Neither limit changes what a record adds.

@@ -1,7 +1,7 @@
 """What a subtotal depends on besides its records: the version of the count, the job's configuration, and the code.
 
-The audit judges all records by the user's code that it has loaded, also those that a job has read with other code. So a
-digest names the loaded code, and not that of the run. It is finer than the rules of a period, as it also covers limits.
+A digest names the code that has counted in this process: that of the run, unless the loaded code has to stand in. It is
+finer than the rules of a period, as it also covers limits.
 """
 
 from __future__ import annotations
@@ -19,6 +19,7 @@ from xxhash import xxh3_128_hexdigest
 from surecount.audit.outputs.offsets.version_plans import Plans
 from surecount.audit.records.plans import AggregatePlan
 from surecount.cluster.kafka.ranges import Ranges
+from surecount.history import run_code
 from surecount.history.versions import ConfigVersion
 from surecount.model import loaded_code
 from surecount.model.config.zones import installed_rules
@@ -40,7 +41,7 @@ class Rules:
     def __init__(self, versions: Sequence[ConfigVersion]) -> None:
         self.versions = versions
         self._plans = Plans(versions)
-        self.codes = [loaded_code.digest_of(version.pipeline.source) for version in versions]
+        self.codes = [*map(run_code.digest_of, versions)]
         self.digests = [
             _with_code(self._digest(number, COUNT_VERSION), code) + _machines_zone(versions[number])
             for number, code in enumerate(self.codes)
@@ -50,7 +51,7 @@ class Rules:
     def has_lost_its_code(self) -> bool:
         """Whether the user's files have changed since the digests were made. No count may be stored under them then."""
         sources = [version.pipeline.source for version in self.versions]
-        return any(map(loaded_code.has_changed, sources)) or [*map(loaded_code.digest_of, sources)] != self.codes
+        return any(map(loaded_code.has_changed, sources)) or [*map(run_code.digest_of, self.versions)] != self.codes
 
     @cached_property
     def earlier_digests(self) -> dict[str, int]:

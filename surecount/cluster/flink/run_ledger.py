@@ -13,7 +13,7 @@ Each event is a small JSON file. Files are created exclusively and never changed
 - ``000001-moved-JOBID.json``: a :class:`Moved`, written when a recovery has restored the run's savepoint.
 - ``recovery.json`` and ``recovered.json``: a recovery from a backup has begun, and has copied all files.
 - ``rebuild.json``: the void ids that ``surecount rebuild`` tells a generation before its first record.
-- ``code-HASH.zip``: the code of a run, so that an upgrade can be rolled back.
+- ``code-HASH.zip``: the code of a run, for the rollback of an upgrade, and to read its records as it did.
 - ``code-HASH.json``: the digests of the user's files in that archive. It only saves reading the archive.
 - ``code-jar-HASH.zip``: a jar that travelled with a run.
 
@@ -95,6 +95,22 @@ class Lost:
 
 
 @dataclass(frozen=True)
+class CodeArchive:
+    """The file ``name`` in a ledger's ``folder``: a zip archive with a run's code. ``code`` is the user's part."""
+
+    folder: Folder
+    name: str
+    code: Code
+
+    def __str__(self) -> str:
+        return f"{self.folder.uri}/{self.name}"
+
+    def read(self) -> bytes:
+        """Its bytes. Raises SurecountError."""
+        return self.folder.read(self.name)
+
+
+@dataclass(frozen=True)
 class Run:
     """One run of a job. Offsets are stored as topic, partition, offset.
 
@@ -122,6 +138,7 @@ class Run:
     - ``refused``: why Flink refused the run.
     - ``has_finished``: whether a command has seen a bounded run come to the end of its input.
     - ``code``: the digests of the user's code and files, from the run's archive.
+    - ``archive``: where that is, if the run has functions and the ledger still has it.
     """
 
     number: int
@@ -153,6 +170,7 @@ class Run:
     code: Code = field(default=NO_CODE, repr=False, compare=False)
     inherited: tuple[str, ...] = ()
     adopted: str | None = None
+    archive: CodeArchive | None = field(default=None, repr=False, compare=False)
 
     @property
     def has_earlier_ids(self) -> bool:
@@ -233,7 +251,8 @@ class Ledger:
             if (code := self._read_code(run.code_hash, names)) is None:
                 return replace(run, code=Code(lost_hash=run.code_hash))
             _known_code[run.code_hash] = code
-        return replace(run, code=_known_code[run.code_hash])
+        code, name = _known_code[run.code_hash], f"code-{run.code_hash}.zip"
+        return replace(run, code=code, archive=CodeArchive(self._folder, name, code) if name in names else None)
 
     def _read_code(self, code_hash: str, names: Sequence[str]) -> Code | None:
         if f"code-{code_hash}.json" in names:
@@ -277,7 +296,7 @@ class Ledger:
         content = {"version": RUN_VERSION, **asdict(run)}
         content["generation"] = content.pop("recovery_number")
         ends = content.pop("ends")
-        del content["has_finished"], content["code"]
+        del content["has_finished"], content["code"], content["archive"]
         if taken or not self._create(_file(run, "run"), content):
             raise TakenError(f"another command is starting run {run.number} of {self._name}")
         if ends:

@@ -31,6 +31,7 @@ from surecount.history.journal.entries import Span
 from surecount.history.journal.log import Journal
 from surecount.history.log import KafkaLog, OnProgress
 from surecount.history.scope import since
+from surecount.history.versions import ConfigVersion, History, aggregate_versions
 from surecount.model.config import Pipeline
 from surecount.model.spec import FOREVER
 
@@ -64,7 +65,10 @@ def is_wholly_recounted(why: str) -> bool:
 class Amended:
     """The void and recounted events among the rejects of a replay. ``gaps`` says what has kept it from looking."""
 
-    def __init__(self, pipeline: Pipeline, journal: Journal, database: sqlite3.Connection) -> None:
+    def __init__(
+        self, pipeline: Pipeline, journal: Journal, database: sqlite3.Connection, versions: Sequence[ConfigVersion]
+    ) -> None:
+        self._versions = versions
         self._pipeline, self._journal, self._database = pipeline, journal, database
         self._recounts: list[Recounted] = []
         self._missing: dict[str, Span] = {}
@@ -90,7 +94,9 @@ class Amended:
         ids = EventIds(pipeline.spec())
         if journal.recounts:
             held = _held(pipeline, {topic for one in journal.recounts for topic in one.cut.read}, journal)
-            self._recounts = [Recounted(pipeline, journal, recount, held) for recount in journal.recounts]
+            self._recounts = [
+                Recounted(pipeline, journal, recount, held, self._versions) for recount in journal.recounts
+            ]
         voids = {of_texts(texts): void.id for texts, void in journal.void_ids.items()}
         since_ms = FOREVER
         for part in parts(pickle.loads(row[0]) for row in database.execute("SELECT reject FROM waiting")):
@@ -212,7 +218,7 @@ def _held(pipeline: Pipeline, names: Iterable[str], journal: Journal) -> Held:
 
 
 @contextmanager
-def open_amended(pipeline: Pipeline, journal: Journal) -> Iterator[Amended]:
+def open_amended(pipeline: Pipeline, journal: Journal, history: History | None = None) -> Iterator[Amended]:
     """Give a search with a temporary database; raise SurecountError if that fails, as on a full disk."""
     with temporary_database() as database:
-        yield Amended(pipeline, journal, database)
+        yield Amended(pipeline, journal, database, aggregate_versions(history))

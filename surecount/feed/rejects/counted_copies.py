@@ -13,6 +13,7 @@ from surecount.feed.rejects.event_ids import stated_ms
 from surecount.feed.rejects.event_windows import EventWindows
 from surecount.feed.rejects.origins import as_rejected
 from surecount.feed.rejects.reading import committed_ranges
+from surecount.history import run_code
 from surecount.history.dropped import KEPT, UNKNOWN, UNREAD
 from surecount.history.kept import CommittedFates
 from surecount.history.log import KafkaLog
@@ -34,7 +35,9 @@ class CountedCopies:
         self._fates = CommittedFates(log, pipeline, log.committed(pipeline.aggregate_job.group_id, inputs))
         versions = history.get("aggregate", NO_PAST).versions or [ConfigVersion(pipeline, is_recorded=False)]
         self._versions, self._is_recorded = ConfigVersions(versions), versions[0].is_recorded
-        self._windows = cache(lambda number: EventWindows(versions[number].pipeline))
+        self._windows = cache(
+            lambda number: EventWindows(versions[number].pipeline, run_code.spec_of(versions[number]))
+        )
         self._has_all_rejects = not any(low for low, _ in committed_ranges(pipeline).values())
         self.gaps: set[str] = set()
 

@@ -12,6 +12,7 @@ from surecount.errors import SurecountError
 from surecount.feed.rejects.event_ids import decoded
 from surecount.feed.rejects.reading import Reject
 from surecount.model.config import Pipeline
+from surecount.model.spec import Spec
 
 
 class Counted(NamedTuple):
@@ -26,8 +27,8 @@ class Counted(NamedTuple):
 class EventWindows:
     """Validates records by a pipeline. Raises SurecountError if one of its functions cannot be imported."""
 
-    def __init__(self, pipeline: Pipeline) -> None:
-        self._spec = pipeline.spec()
+    def __init__(self, pipeline: Pipeline, spec: Spec | None = None) -> None:
+        self._spec = spec or pipeline.spec()
         try:
             self._decoder = Decoder(self._spec)
         except Exception as error:  # importing a user's module may raise anything

@@ -34,7 +34,7 @@ from surecount.history.journal.entries import Dismiss, OfRejects, Span, Withhold
 from surecount.history.journal.log import Journal
 from surecount.history.log import KafkaLog, OnProgress
 from surecount.history.scope import Scope
-from surecount.history.versions import History
+from surecount.history.versions import History, aggregate_versions
 from surecount.model.config import Pipeline
 from surecount.model.spec import MAX_EVENT_TIME_MS, Aggregate
 
@@ -128,7 +128,7 @@ class OpenItems:
         self.doubts: list[str] = []
         self._times = EventTimes(pipeline)
         self._replays = PastReplays(pipeline, [*self.ranges])
-        self._recounted = RecountedRecords(pipeline)
+        self._recounted = RecountedRecords(pipeline, aggregate_versions(history))
         self._dismissed = Coverage(pipeline, journal, Dismiss)
         self._withheld = Coverage(pipeline, journal, Withhold)
 
@@ -277,7 +277,7 @@ class OpenItems:
 
         with (
             open_duplicates(pipeline, self._history, waits=False) as duplicates,
-            open_amended(resolved(pipeline), journal) as amended,
+            open_amended(resolved(pipeline), journal, self._history) as amended,
         ):
             if pipeline.deduplicates:
                 duplicates.search(self._read(), may_have_copies, self._on_progress)

@@ -11,8 +11,10 @@ from surecount.engine.fields import reasons
 from surecount.feed.rejects.event_ids import stated_ms
 from surecount.feed.rejects.event_windows import Counted, EventWindows
 from surecount.feed.rejects.reading import Reject
+from surecount.history import run_code
 from surecount.history.journal.entries import Origin, Recount, offsets
 from surecount.history.journal.log import Journal
+from surecount.history.versions import ConfigVersion
 from surecount.model.config import Pipeline
 from surecount.model.config.stored import pipeline_of
 from surecount.model.spec import FOREVER, NEVER
@@ -34,6 +36,12 @@ class Held:
     deleted_until: Mapping[TopicPartition, tuple[int, int]] = field(default_factory=dict)
 
 
+def windows_of_recount(recount: Recount, present: Pipeline, versions: Sequence[ConfigVersion]) -> EventWindows:
+    """Validates records by a recount's rules and code. ``versions`` are those of the aggregate job."""
+    stored = pipeline_of(recount.config, recount.zones, present, recount.id)
+    return EventWindows(stored, run_code.spec_of_recount(recount, stored.spec(), versions))
+
+
 class Recounted:
     """What a recount has read, and how it has counted it. ``searched`` are the ranges that hold copies of rejects.
 
@@ -41,9 +49,11 @@ class Recounted:
     timestamp ``certain_ms``.
     """
 
-    def __init__(self, pipeline: Pipeline, journal: Journal, recount: Recount, held: Held) -> None:
+    def __init__(
+        self, pipeline: Pipeline, journal: Journal, recount: Recount, held: Held, versions: Sequence[ConfigVersion]
+    ) -> None:
         self.entry, self._journal, self._pipeline = recount, journal, pipeline
-        self._windows = EventWindows(pipeline_of(recount.config, recount.zones, pipeline, recount.id))
+        self._windows = windows_of_recount(recount, pipeline, versions)
         self._left_out = {*recount.replayed, *journal.before(recount.number).void_origins}
         cut, begins = recount.cut, offsets(recount.begins)
         self._read = {at: (begins.get(at, 0), end) for at, end in offsets(cut.read).items()}

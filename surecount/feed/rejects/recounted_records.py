@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+from collections.abc import Sequence
 from itertools import chain
 
 from surecount.cluster.kafka.partition import TopicPartition
@@ -12,16 +13,17 @@ from surecount.feed.rejects.event_ids import stated_ms
 from surecount.feed.rejects.event_windows import EventWindows
 from surecount.feed.rejects.origins import as_rejected
 from surecount.feed.rejects.reading import Reject, committed_ranges, no_progress, read_messages
-from surecount.feed.rejects.recounted import BY_LIMITS
+from surecount.feed.rejects.recounted import BY_LIMITS, windows_of_recount
 from surecount.history.journal.entries import Recount, offsets
+from surecount.history.versions import ConfigVersion
 from surecount.model.config import Pipeline
-from surecount.model.config.stored import pipeline_of
 
 
 class RecountedRecords:
     """What recounts have taken in."""
 
-    def __init__(self, pipeline: Pipeline) -> None:
+    def __init__(self, pipeline: Pipeline, versions: Sequence[ConfigVersion]) -> None:
+        self._versions = versions
         self._pipeline = pipeline
         self._relays = {one.name: pipeline.relay_topic(one) for one in pipeline.pathways if pipeline.is_relayed(one)}
         self._unread: dict[tuple[str, str], dict[TopicPartition, int] | None] = {}
@@ -50,8 +52,7 @@ class RecountedRecords:
         rejects = [one for one in self._part if one.reason not in BY_LIMITS and one.stated_origin not in left_out]
         try:
             if recount.id not in self._rules:
-                stored = pipeline_of(recount.config, recount.zones, self._pipeline, recount.id)
-                self._rules[recount.id] = EventWindows(stored)
+                self._rules[recount.id] = windows_of_recount(recount, self._pipeline, self._versions)
             windows = self._rules[recount.id].of(rejects, [*map(stated_ms, rejects)])
         except SurecountError:
             return set()

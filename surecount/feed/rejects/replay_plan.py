@@ -84,7 +84,7 @@ class ReplayPlan:
         self._leave_out_covered()
         with (
             open_duplicates(pipeline, history) as duplicates,
-            open_amended(resolved(pipeline), self._journal) as amended,
+            open_amended(resolved(pipeline), self._journal, history) as amended,
         ):
             if pipeline.deduplicates:
                 duplicates.search(

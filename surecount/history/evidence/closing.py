@@ -22,6 +22,7 @@ from surecount.history.journal.entries import Span
 from surecount.history.journal.log import Journal
 from surecount.history.periods.bounds import Period, shown
 from surecount.history.periods.rows import MARKS
+from surecount.history.versions import History
 from surecount.model.config.generations import REBUILD
 from surecount.model.spec import Window
 
@@ -79,6 +80,7 @@ class AuditFacts:
     - ``misses_rejects``: whether Kafka has deleted the reject of a record that it has read.
     - ``copies``: None without event ids.
     - ``moved``: the aggregates in which the present code gives a closed period other events, by its name.
+    - ``differs``: whether an audit by another history finds a difference in the period.
     """
 
     elsewhere: str | None
@@ -88,6 +90,7 @@ class AuditFacts:
     misses_rejects: bool
     copies: Copies | None
     moved: Callable[[str], Collection[str]]
+    differs: Callable[[History], bool]
 
 
 def verdict_of(facts: PeriodFacts, audit: AuditFacts) -> Verdict:
@@ -141,7 +144,7 @@ def _of_rules(facts: PeriodFacts, audit: AuditFacts | None) -> Iterator[Doubt]:
     yield from facts.rules.of_recounts()
     yield from facts.rules.before_audit()
     if audit is not None:
-        yield from facts.rules.after_audit(has_all_records=audit.has_all_records)
+        yield from facts.rules.after_audit(audit.differs, has_all_records=audit.has_all_records)
         yield from facts.rules.of_moved_events(audit.moved)
 
 

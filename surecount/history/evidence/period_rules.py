@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Sequence
+from dataclasses import replace
+from itertools import zip_longest
 
 from surecount._util.code_digests import are_different
 from surecount.engine.fields.reasons import BEYOND_HORIZON, DECODE_FAILED, EVENT_TIME_AHEAD, TRANSFORM_FAILED
 from surecount.engine.windowing import window_bounds
+from surecount.history import run_code
 from surecount.history.evidence.cures import Obstacle, recount_fix
 from surecount.history.evidence.doubts import Doubt
 from surecount.history.evidence.exact import PARTIAL
@@ -17,17 +20,20 @@ from surecount.history.evidence.rules import (
     OtherRules,
     Rules,
     code_of_jobs,
+    countings,
     had_other_event_time,
+    latest_event_ms,
     other_rules,
 )
 from surecount.history.evidence.verdict import NO_LEDGER
-from surecount.history.journal.entries import Span
+from surecount.history.journal.entries import Close, Span
 from surecount.history.journal.log import Journal
 from surecount.history.periods.bounds import Period, shown
 from surecount.history.versions import NO_PAST, History
 from surecount.model import loaded_code
 from surecount.model.config import Pipeline
 from surecount.model.config.generations import REBUILD
+from surecount.model.spec import Spec
 
 MIXED_RULES = "mixed_rules"
 LEFT_OPEN = "left_open"
@@ -39,8 +45,8 @@ _DEPLOY = f"put the jobs' code beside the pipeline file, or {_UPGRADE}"
 class PeriodRules:
     """The rules that have counted a period. ``reasons`` are those of the rejects that it lacks.
 
-    Other settings are a doubt at once. Other code is one only if the audit cannot show that it changes no number: the
-    audit counts all records by the code that this process has loaded.
+    Other settings are a doubt at once. Other code is one unless a count by the present code shows that it changes no
+    number.
     """
 
     def __init__(
@@ -127,11 +133,14 @@ class PeriodRules:
         others = other_rules(self._pipeline, self._history, self._journal, spans)
         return [other for other in others if EVENT_TIME in other.difference.changed]
 
-    def after_audit(self, *, has_all_records: bool) -> Iterator[Doubt]:
-        """The doubts about code that are left after an audit without a difference in the period."""
+    def after_audit(self, differs: Callable[[History], bool], *, has_all_records: bool) -> Iterator[Doubt]:
+        """The doubts about code that are left after an audit without a difference in the period.
+
+        That audit has counted each record by the code of its run. ``differs`` audits the period by another history.
+        """
         changed = [other for other in self._others if other.is_code_only]
         if self._has_other_code_here:
-            if changed or not has_all_records:
+            if changed or not has_all_records or differs(self._with_present_code()):
                 yield Doubt(MIXED_RULES, "the jobs run other code than the pipeline file has beside it", _DEPLOY)
         elif changed and not has_all_records:
             what = "was counted by other code, and Kafka no longer has all records to compare"
@@ -139,12 +148,43 @@ class PeriodRules:
         elif changed and not {DECODE_FAILED, TRANSFORM_FAILED}.isdisjoint(self._reasons):
             # The audit believes such rejects, since a function may fail for a passing cause.
             yield self._doubt(MIXED_RULES, changed, "was counted by other code, which may have failed on valid records")
+        elif changed and differs(self._with_present_code()):
+            yield self._doubt(MIXED_RULES, changed, "was counted by other code")
+
+    def _with_present_code(self) -> History:
+        """The history as if the period had been read by the loaded code, wherever that fits the source's settings."""
+        present = Rules.of(self._pipeline)
+        history = {}
+        for job, past in self._history.items():
+            versions = []
+            for version, later in zip_longest(past.versions, past.versions[1:]):
+                until_ms = later.began_ms if later else None
+                is_in_reach = self._period.begin <= latest_event_ms(version.pipeline, until_ms)
+                if is_in_reach and not present.source_unlike(Rules.of(version.pipeline)):
+                    versions.append(replace(version, archive=None))
+                else:
+                    versions.append(version)
+            history[job] = replace(past, versions=versions)
+        return history
+
+    def earlier_code(self, closed: Close) -> list[Spec]:
+        """The rules with other code than the present one that have counted a closed period, with their functions."""
+        spans = [Span(name, closed.begin, closed.end) for name in closed.aggregates]
+        by_code = {version.code: version for past in self._history.values() for version in past.versions}
+        specs = []
+        for counting in countings(self._pipeline, self._history, self._journal, spans):
+            version = by_code.get(counting.rules.code)
+            if version and version.code != self._code_here and not counting.is_behind_ingest:
+                spec = run_code.with_code_of(version, counting.rules.spec)
+                if spec not in specs:
+                    specs.append(spec)
+        return specs
 
     def of_moved_events(self, moved_in: Callable[[str], Collection[str]]) -> Iterator[Doubt]:
         """Functions and the rules of a zone decide event times, too. So a recount may have taken in billed events.
 
-        The closed period before this one then counts other records by the present rules. Other sums do not matter.
-        ``moved_in`` names the aggregates with other counts in a closed period. It costs an audit.
+        ``moved_in`` names the aggregates in which the present rules move events to or from a closed period. It reads
+        the records of that period.
         """
         period, source = self._period, self._pipeline.source
         if not (source.functions or self._pipeline.spec().event_time.zone):
@@ -161,22 +201,6 @@ class PeriodRules:
             problem = f"the present code gives the closed period {last.name} other events, which may be billed twice"
             spans = [Span(name, last.begin, last.end) for name in moved]
             yield Doubt(MIXED_RULES, problem, recount_fix(spans, self._obstacle, self._period.zone))
-
-    def explain(self, recount: str, *, is_of_records: bool) -> tuple[str, str]:
-        """A likely cause of the audit's differences, which may be empty, and their fix, by default ``recount``.
-
-        ``is_of_records`` says that one of them is in no window.
-        """
-        if self._has_other_code_here:
-            return "the jobs run other code than the pipeline file has beside it", f"{_DEPLOY}; then {recount}"
-        versions = [version for job in ("ingest", "aggregate") for version in self._history.get(job, NO_PAST).versions]
-        has_changed = len({version.code for version in versions}) > 1
-        if has_changed and is_of_records:
-            # A recount replaces the numbers of windows, but not what the jobs have rejected, dropped or passed on.
-            return "an upgrade has changed your code, which now chooses other records", REBUILD
-        if changed := [other for other in self._others if other.is_code_only]:
-            return self._problem(changed, "was counted by other code"), recount
-        return "", recount
 
     def _doubt(self, code: str, others: Sequence[OtherRules], what: str) -> Doubt:
         if any(other.until_ms is None for other in others):

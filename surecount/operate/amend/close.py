@@ -17,6 +17,7 @@ from surecount.audit.books.copy_books import CopyQuestion
 from surecount.audit.books.report import Report
 from surecount.audit.follow.proven import ALIVE_MS, Proven, check, digests_of, is_followed
 from surecount.audit.proofs.adjustments.log import Log
+from surecount.audit.proofs.moved_events import has_moved_events
 from surecount.audit.proofs.view.tables import Contents, Open
 from surecount.audit.run import audit
 from surecount.audit.tasks.work import Runner
@@ -24,6 +25,7 @@ from surecount.cluster.flink.rest import Flink
 from surecount.cluster.kafka.reader import DeletedError
 from surecount.errors import SurecountError
 from surecount.feed.rejects.since_close import rejects_cut
+from surecount.history import run_code
 from surecount.history.cuts.aligned_cut import take_cut
 from surecount.history.cuts.checkpointed_output import CheckpointedOutput
 from surecount.history.cuts.closed_until import is_about_to_show
@@ -41,6 +43,7 @@ from surecount.history.evidence.cures import recount_fix
 from surecount.history.evidence.doubts import Doubt, check_accepted
 from surecount.history.evidence.input import of_period
 from surecount.history.evidence.input.of_period import PeriodInput
+from surecount.history.evidence.input.trimmed import raw_ends
 from surecount.history.evidence.input.witnesses import Witnesses
 from surecount.history.evidence.period_rules import PeriodRules
 from surecount.history.evidence.proven import doubts_of
@@ -57,7 +60,7 @@ from surecount.history.periods.bounds import Period, RefusedError, check_closed,
 from surecount.history.periods.shapes import shape_of
 from surecount.history.periods.statement import Draft, summary
 from surecount.history.scope import Scope
-from surecount.history.versions import NO_PAST, History
+from surecount.history.versions import NO_PAST, History, aggregate_versions
 from surecount.model.config import Pipeline
 from surecount.model.config.generations import REBUILD
 from surecount.operate.amend import close_candidate, close_findings, recount_plan
@@ -154,7 +157,7 @@ class Closer:
             # 3. Audit. Its cut is later than the positions of the rows, so its verdict covers them.
             entry = _entry_of(candidate)
             report = self._audit(period, view)
-            _check_no_difference(report, candidate, self.pipeline)
+            _check_no_difference(report, candidate, self.pipeline, self.history)
             followed = self._followed(entry, candidate, report)
             # 4. Reach the verdict.
             verdict = verdict_of(candidate.facts, self._audit_facts(candidate, report, followed))
@@ -278,9 +281,7 @@ class Closer:
         self.on_step("auditing")
         pipeline, between = self.pipeline, (period.begin, period.end)
         views = [_without_gaps(pipeline, view, Scope(*between))] if view else []
-        # A bounded run may have read more than its group has committed.
-        job, flink = pipeline.aggregate_job, self.flink
-        bounded = flink is not None and flink.running(job.name) is None and finished_run(job, flink) is not None
+        flink, bounded = self.flink, self._has_finished()
         names = tuple(aggregate.name for aggregate in period.aggregates)
         question = CopyQuestion(names, *between, self.history.get("aggregate", NO_PAST), may_store=not self.fresh)
         return audit(
@@ -299,7 +300,8 @@ class Closer:
             lacking=[] if view else close_findings.lacking_aggregates(period, report),
             misses_rejects=close_findings.misses_rejects(report),
             copies=None if report.copies is None else close_findings.described_copies(report.copies),
-            moved=lambda name: close_findings.with_other_counts(self._audit_of(journal.periods[name])),
+            moved=lambda name: self._moved(journal.periods[name], candidate),
+            differs=partial(self._differs, period),
         )
 
     def _followed(self, entry: Close, candidate: Candidate, report: Report) -> Followed:
@@ -326,14 +328,37 @@ class Closer:
                 return proven
             clock.sleep(1.0)
 
-    def _audit_of(self, closed: Close) -> Report:
-        """Count a closed period by the present rules."""
-        self.on_step(f"auditing {closed.name}")
-        between = closed.begin, closed.end
+    def _differs(self, period: Period, history: History) -> bool:
+        """Whether the outputs of the period differ from a count by another history."""
+        self.on_step("counting by the present code")
+        between = period.begin, period.end
+        return bool(self._audit_of(between, history).differences_in(*between))
+
+    def _moved(self, closed: Close, candidate: Candidate) -> Collection[str]:
+        """The aggregates in which the present code, or this machine's zone rules, give a closed period other events."""
+        self.on_step(f"looking for events that have moved to or from {closed.name}")
+        pipeline, between = self.pipeline, (closed.begin, closed.end)
+        if earlier := candidate.facts.rules.earlier_code(closed):
+            log = Log(pipeline, self.timeout_s, self.on_progress)
+            kept = log.ranges({topic for topic, _ in raw_ends(pipeline, candidate.cut)})
+            raw = log.narrowed(kept, Scope.of(closed.begin, candidate.facts.period.end, [pipeline]))
+            if has_moved_events(pipeline, earlier, log, raw, between):
+                return closed.aggregates
+        if not pipeline.spec().event_time.zone:
+            return ()
+        # No run keeps the rules of that zone, so only the outputs tell what they were.
+        return close_findings.with_other_counts(self._audit_of(between, self.history))
+
+    def _audit_of(self, between: tuple[int, int], history: History) -> Report:
         return audit(
-            self.pipeline, history=self.history, timeout_s=self.timeout_s, between=between, fresh=self.fresh,
-            runner=self.runner,
+            self.pipeline, history=history, timeout_s=self.timeout_s, between=between, fresh=self.fresh,
+            runner=self.runner, bounded=self._has_finished(), ask_flink=CheckpointedOutput(self.pipeline, self.flink),
         )  # fmt: skip
+
+    def _has_finished(self) -> bool:
+        """Whether a bounded run has ended. It may have read more than its group has committed."""
+        job, flink = self.pipeline.aggregate_job, self.flink
+        return flink is not None and flink.running(job.name) is None and finished_run(job, flink) is not None
 
     def _write(self, journal: Journal, entry: Close, draft: Draft) -> Close:
         """The parts come first: the entry alone decides whether the period exists."""
@@ -382,7 +407,7 @@ def _has_all_records(candidate: Candidate, report: Report) -> bool:
     return candidate.view is None and not report.unproven_in(period.begin, period.end)
 
 
-def _check_no_difference(report: Report, candidate: Candidate, pipeline: Pipeline) -> None:
+def _check_no_difference(report: Report, candidate: Candidate, pipeline: Pipeline, history: History) -> None:
     """Raise RefusedError for a difference in the period, which no code overrides."""
     facts, period = candidate.facts, candidate.facts.period
     if report.balanced or not report.differences_in(period.begin, period.end):
@@ -390,9 +415,9 @@ def _check_no_difference(report: Report, candidate: Candidate, pipeline: Pipelin
     problem = f"the audit finds a difference: {close_findings.summary_of(report, pipeline)}"
     if any(books.differences for books in report.views):
         raise RefusedError(problem, f"see `surecount audit`; {_VIEW_FIX}")
-    is_of_records = any(not difference.start for difference in report.differences)
-    recount = recount_fix(period.spans, facts.obstacle, period.zone)
-    cause, fix = facts.rules.explain(recount, is_of_records=is_of_records)
+    cause, fix = "", recount_fix(period.spans, facts.obstacle, period.zone)
+    if notes := [*run_code.notes_on(aggregate_versions(history))]:
+        cause, fix = notes[0], f"install what that code needs; or {fix}"
     if REBUILD not in fix:
         fix += f"; if a difference stays, outputs are lost: {REBUILD}"
     raise RefusedError("; ".join(filter(None, [problem, cause])), f"see `surecount audit`; {fix}")

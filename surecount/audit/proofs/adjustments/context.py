@@ -37,6 +37,7 @@ from surecount.audit.subtotals.times import meets
 from surecount.cluster.kafka.alignment import Run
 from surecount.cluster.kafka.partition import TopicPartition
 from surecount.cluster.kafka.ranges import Ranges
+from surecount.history import run_code
 from surecount.history.deletions.outputs import voided_times
 from surecount.history.deletions.retention import Reach, trimmed
 from surecount.history.earlier_ids import pipeline_of_recount
@@ -171,8 +172,8 @@ class Context:
     def ingest_truth(self, version: int) -> Truth:
         """The rules of one configuration of ingest."""
         if version not in self._truths:
-            pipeline = self.versions_of("ingest")[version].pipeline
-            self._truths[version] = Truth(self.pipeline, spec=pipeline.spec())
+            spec = run_code.spec_of(self.versions_of("ingest")[version])
+            self._truths[version] = Truth(self.pipeline, spec=spec)
         return self._truths[version]
 
     def merged_at(self, entry: Entry, aggregate: str, outputs: Sequence[Output]) -> tuple[Merged, Stated | None]:

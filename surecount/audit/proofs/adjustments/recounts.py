@@ -37,6 +37,7 @@ from surecount.audit.subtotals.count import messages_of
 from surecount.cluster.kafka.alignment import Run
 from surecount.cluster.kafka.ranges import Ranges
 from surecount.cluster.kafka.reader import offset_of, where
+from surecount.history import run_code
 from surecount.history.journal.entries import EventId, Positions, Recount, offsets
 from surecount.history.partitions import apart_from
 from surecount.history.scope import moved
@@ -57,7 +58,8 @@ class Recounting:
         versions = context.versions_of("aggregate")
         begun = [one for one in versions if all(at <= read.get(its, 0) for its, at in one.begin.items())]
         limit = (begun or versions)[-1].limit_of(pipeline.topics.results, pipeline.topics.corrections)
-        self._truth = Truth(pipeline, spec=replace(pipeline.spec(), max_result_bytes=limit))
+        spec = run_code.spec_of_recount(entry, pipeline.spec(), versions)
+        self._truth = Truth(pipeline, spec=replace(spec, max_result_bytes=limit))
         self._clean = pipeline.topics.clean if pipeline.has_ingest else None
         self._inline = Arrivals(pipeline) if pipeline.is_inline else None
         earlier = context.journal.before(entry.number)

@@ -29,6 +29,7 @@ from surecount.audit.subtotals.store import Subtotals
 from surecount.audit.subtotals.subtotal import Subtotal
 from surecount.cluster.kafka.ranges import Ranges
 from surecount.errors import SurecountError
+from surecount.history import run_code
 
 if TYPE_CHECKING:
     from surecount.model.config import Pipeline
@@ -90,7 +91,7 @@ class UnrelatedInput:
         if file is None:
             return None
         spec = self._truth.spec
-        theirs = self._store.rules.versions[self._store.version_of(file)].pipeline.spec()
+        theirs = run_code.spec_of(self._store.rules.versions[self._store.version_of(file)])
         if file.uncounted and (spec.may_wait or not self._is_counted_alike(self._store.version_of(file))):
             return None
         choices = {name: getattr(spec, name) for name in ("aggregates", "checks", "where", "horizon_ms")}
@@ -101,7 +102,7 @@ class UnrelatedInput:
     def _is_counted_alike(self, number: int) -> bool:
         version, topics = self._store.rules.versions[number], self._pipeline.topics
         limit = version.limit_of(topics.results, topics.corrections)
-        return replace(version.pipeline.spec(), max_result_bytes=limit) == self._truth.spec
+        return replace(run_code.spec_of(version), max_result_bytes=limit) == self._truth.spec
 
     def _has_event(self, subtotal: Subtotal) -> bool:
         if subtotal.ids is not None:

@@ -22,6 +22,7 @@ from surecount.audit.subtotals.choice import Piece
 from surecount.audit.subtotals.count import record_id
 from surecount.audit.subtotals.days import stretches_of
 from surecount.cluster.kafka.ranges import Ranges
+from surecount.history import run_code
 from surecount.history.journal.entries import Entry, EventId, Recount, Void
 from surecount.history.scope import Scope
 from surecount.model.spec import FOREVER, NEVER
@@ -121,9 +122,9 @@ class Voids:
 
     def _with_ids(self, version: int) -> Truth:
         if version not in self._truths:
-            pipeline = self._context.versions_of("aggregate")[version].pipeline
-            spec = replace(pipeline.aggregate_spec(), event_id=pipeline.spec().event_id)
-            self._truths[version] = Truth(pipeline, spec=spec)
+            config = self._context.versions_of("aggregate")[version]
+            spec = replace(run_code.aggregate_spec_of(config), event_id=config.pipeline.spec().event_id)
+            self._truths[version] = Truth(config.pipeline, spec=spec)
         return self._truths[version]
 
     def count(self, events: Events, batch: Batch, ids: Sequence[EventId | None], source: Recount | None) -> None:

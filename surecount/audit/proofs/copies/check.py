@@ -37,6 +37,7 @@ from surecount.audit.records.windows import windows_of
 from surecount.audit.scratch.spill import Rows, Spill, rows_of
 from surecount.cluster.kafka.alignment import Run
 from surecount.cluster.kafka.reader import DeletedError
+from surecount.history import run_code
 from surecount.history.cuts.consistent_cut import Cut
 from surecount.history.deletions.retention import trimmed
 from surecount.history.earlier_ids import is_of_earlier_release
@@ -90,7 +91,7 @@ class CopyCheck:
         self._truth = Truth(pipeline, spec=replace(pipeline.spec(), takes_empty_ids=True))
         self.plans = [plan for plan in self._truth.plans if plan.name in question.aggregates]
         self._arrivals = Arrivals(pipeline)
-        self.has_present_rules = [version.pipeline.spec() == self._truth.spec for version in versions]
+        self.has_present_rules = [run_code.spec_of(version) == self._truth.spec for version in versions]
         self._numbers = PathwayPartitions()
         self.dropped = 0
         self._counted_twice = _Found()

@@ -27,6 +27,7 @@ from surecount.cluster.kafka.alignment import Run
 from surecount.cluster.kafka.partition import TopicPartition
 from surecount.cluster.kafka.ranges import Ranges
 from surecount.errors import SurecountError
+from surecount.history import run_code
 from surecount.history.log import KafkaLog
 from surecount.history.stores import Folder
 from surecount.history.versions import ConfigVersion, ConfigVersions
@@ -82,9 +83,9 @@ class RawIds:
         self._may_store = may_store
         with closing(KafkaLog(pipeline.kafka)) as log:
             topic_ids = log.ids({topic for topic, _ in kept})
-        code = loaded_code.digest_of(pipeline.source)
+        codes = [*dict.fromkeys(map(run_code.digest_of, versions))] or [loaded_code.digest_of(pipeline.source)]
         # Without its id, nothing would tell that a topic was recreated.
-        self._keys = {at: digest_of(_VERSION, topic_ids[at[0]], at[1], code) for at in kept if topic_ids.get(at[0])}
+        self._keys = {at: digest_of(_VERSION, topic_ids[at[0]], at[1], *codes) for at in kept if topic_ids.get(at[0])}
         self._files: defaultdict[TopicPartition, list[_File]] = defaultdict(list)
         with suppress(SurecountError):
             self._list_files(kept)
@@ -147,7 +148,7 @@ class RawIds:
     def _read_kafka(self, at: TopicPartition, stretch: Stretch) -> Iterator[Block]:
         """Judge each record by the rules with which the job has read it."""
         arrivals, versions = Arrivals(self._pipeline), ConfigVersions(self._versions)
-        truths = [Truth(self._pipeline, spec=version.pipeline.spec()) for version in self._versions]
+        truths = [Truth(self._pipeline, spec=run_code.spec_of(version)) for version in self._versions]
         collector = Collector(self, {at: stretch})
         with closing(KafkaLog(self._pipeline.kafka)) as log:
             for runs in log.scan({at: stretch}):

@@ -38,6 +38,7 @@ CLEAN = AuditFacts(
     misses_rejects=False,
     copies=None,
     moved=lambda _: [],
+    differs=lambda _: False,
 )
 
 
