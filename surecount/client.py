@@ -142,7 +142,9 @@ class Client:
         control = self._control()
         plans = control.plans(self._jobs(job), parallelism)
         refused(plans)
-        if not dry_run:
+        if dry_run:
+            control.try_rules([plan.job for plan in plans if plan.changes], accept)
+        else:
             control.upgrade(plans, within_s=default_within_s(self._pipeline), parallelism=parallelism, accepted=accept)
         return plans
 

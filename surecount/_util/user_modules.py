@@ -27,9 +27,17 @@ def root_of(folder: Path, module: str) -> Path | None:
     top = module.partition(".")[0]
     for root in () if top == "surecount" else _roots(folder):
         if _has(root, module) and not shared_names.is_ours(root / top):
-            is_installed = root != folder and (_is_installed(root) or any(root.glob("*.dist-info")))
-            return None if is_installed else root
+            return None if root != folder and _has_installed(root) else root
     return None
+
+
+def installed_folders() -> list[str]:
+    """The entries of ``sys.path`` with Python's library or installed packages, which workers are to have, too."""
+    return [entry for entry in sys.path if Path(entry).is_absolute() and _has_installed(Path(entry).resolve())]
+
+
+def _has_installed(root: Path) -> bool:
+    return _is_installed(root) or any(root.glob("*.dist-info"))
 
 
 def _roots(folder: Path) -> Iterator[Path]:
@@ -103,11 +111,13 @@ def load(module: str) -> ModuleType:
     return importlib.import_module(module)
 
 
-def files_of(folder: Path, modules: Iterable[str]) -> dict[str, Path]:
+def files_of(folder: Path, modules: Iterable[str], data: Iterable[str] = ()) -> dict[str, Path]:
     """The Python files that workers need for these modules, by relative path.
 
-    They are the whole packages of the modules, and the user's packages that these import.
+    They are the whole packages of the modules, and the user's packages that these import. ``data`` has the relative
+    paths of the data files that travel, too.
     """
+    with_data = {name.partition("/")[0] for name in data}
     files: dict[str, Path] = {}
     waiting, done = [*modules], set()
     while waiting:
@@ -117,7 +127,7 @@ def files_of(folder: Path, modules: Iterable[str]) -> dict[str, Path]:
             continue
         done.add(top)
         # A copy without its data or compiled parts would hide the complete package, which the workers may have.
-        if root != folder and top not in shared_names.PACKAGES and _has_data(root / top):
+        if root != folder and top not in (*shared_names.PACKAGES, *with_data) and _has_data(root / top):
             continue
         found = in_folder(root, top)
         files |= found

@@ -48,7 +48,7 @@ def upgrade(
     if as_json_ and not (yes or dry_run):
         raise SurecountError("--json cannot ask for confirmation", "add --yes, or --dry-run for the plan only")
     with err.status("asking Flink") as status:
-        work = Control(loaded, pipeline, cluster, environment, status.update)
+        work = Control(loaded, pipeline, cluster, environment, status.update, on_note=print_wrapped_note)
         plans = work.plans(chosen_jobs(loaded, job), parallelism)
     if not as_json_:
         _show(plans)
@@ -58,7 +58,9 @@ def upgrade(
         out.print(f"  {command}", soft_wrap=True)
     ids: dict[Job, str] = {}
     changing = [one for one in plans if one.changes]
-    if changing and not dry_run:
+    if dry_run:
+        work.try_rules([one.job for one in changing], accept or ())
+    elif changing:
         if not yes:
             typer.confirm("go on?", abort=True)
         with err.status("checking topics") as status:

@@ -229,9 +229,31 @@ def first_records(kafka: Kafka, names: Iterable[str], *, most_bytes: int, patien
 
     It also ends if no record arrives for ``patience_s`` seconds. Raises SurecountError if the topics cannot be read.
     """
+    return _records(kafka, names, lambda bounds: bounds, most_bytes, patience_s)
+
+
+def newest_records(
+    kafka: Kafka, names: Iterable[str], *, most: int, most_bytes: int, patience_s: float
+) -> list[Message]:
+    """The committed records in about the last ``most`` offsets, shared among the partitions that have records.
+
+    The other limits and the errors are those of :func:`first_records`.
+    """
+
+    def tails(bounds: Ranges) -> Ranges:
+        filled = {partition: (begin, end) for partition, (begin, end) in bounds.items() if begin < end}
+        share = max(SAMPLE, most // max(1, len(filled)))
+        return {partition: (max(begin, end - share), end) for partition, (begin, end) in filled.items()}
+
+    return [*_records(kafka, names, tails, most_bytes, patience_s)]
+
+
+def _records(
+    kafka: Kafka, names: Iterable[str], choose: Callable[[Ranges], Ranges], most_bytes: int, patience_s: float
+) -> Iterator[Message]:
     log = KafkaLog(kafka, timeout_s=patience_s, settings={"auto.offset.reset": "earliest"})
     with closing(log), suppress(NoAnswerError):
-        for run in log.read(log.bounds(topics.offsets(kafka, names))):
+        for run in log.read(choose(log.bounds(topics.offsets(kafka, names)))):
             for message in run.messages:
                 if most_bytes <= 0:
                     return

@@ -106,7 +106,8 @@ def _loaded_for(source: Source) -> _Loaded:
 
 
 def _load(folder: Path, wanted: _Wanted) -> _Loaded:
-    paths = user_modules.files_of(folder, wanted.modules) | _data_files(folder, wanted)
+    data = _data_files(folder, wanted)
+    paths = user_modules.files_of(folder, wanted.modules, data) | data
     installed = _installed_modules(wanted, paths)
     paths |= installed
     stamps = _stamps(paths)  # first, so that a change during the reading shows later

@@ -9,7 +9,6 @@ from collections import Counter
 import pytest
 
 from surecount.cluster.kafka import clients
-from surecount.operate.lifecycle import rejected
 from tests.simulation.commands import run
 from tests.simulation.flink import Cluster
 from tests.simulation.world import START_MS, World
@@ -103,8 +102,7 @@ def test_both_names_write_their_part_of_the_day_marked_as_partial(pipeline):
     assert [(one["aggregate"], one["results"], one["open"]) for one in books] == [("a", 120, 0), ("b", 8, 1)]
 
 
-def test_orders_count_once_with_all_their_items_and_bad_ones_are_rejected_alone(pipeline, tmp_path, monkeypatch):
-    monkeypatch.setattr(rejected, "warning_of_topics", lambda *_: "")  # it tries the function in a real process
+def test_orders_count_once_with_all_their_items_and_bad_ones_are_rejected_alone(pipeline, tmp_path):
     pipeline.define(ORDERS)
     shutil.copy(orders.__file__, tmp_path / "simulated_orders.py")
     values = [*orders.orders(1, 3_000)]

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 import pytest
 
 from surecount._util.places import PROJECT
-from surecount.operate.lifecycle import batch, rejected
+from surecount.operate.lifecycle import batch
 from tests.simulation import commands
 from tests.simulation.flink.cluster import Cluster
 from tests.simulation.histories.rules import ms_of
@@ -70,7 +70,6 @@ class Reader:
 def reader(tmp_path, monkeypatch):
     monkeypatch.setattr(sys, "path", [*sys.path])
     monkeypatch.setattr(sys, "dont_write_bytecode", True)  # Python would miss an edit within a second
-    monkeypatch.setattr(rejected, "rejects_of", lambda *_: [])  # it tries a user's function in a real process
     with World(1, tmp_path, ms_of("2026-04-06T09:00:00Z")) as world, Cluster(world) as cluster:
         reader = Reader(world, cluster)
         monkeypatch.setattr(batch, "temporary_stack", reader.temporary_stack)

@@ -8,10 +8,12 @@ from surecount.errors import SurecountError
 
 NAMESAKE, TIMES_IN_1970 = "namesake", "times_in_1970"
 JOURNAL_AHEAD, JOURNAL_MOVED = "journal_ahead", "journal_moved"
+FAILS_TRIAL = "fails_trial"
 
 ACCEPTABLE = {
     NAMESAKE: "if the other job still runs, both read all records and write them twice",
     TIMES_IN_1970: "these records count in windows of 1970",
+    FAILS_TRIAL: "the job rejects such records, or fails, unless its workers have what is missing here",
     "not_newest": "results written after the snapshot are written again",
     "drained": "a late event may become a result, which the adjustments of a closed period lack",
     "records_gone": "the deleted records are never counted",

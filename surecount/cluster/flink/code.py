@@ -39,7 +39,8 @@ MAX_DATA_BYTES = 64 << 20
 def users_files(pipeline_file: Path, pipeline: Pipeline) -> dict[str, Path]:
     """The user's modules and data files that workers need, by relative path. Raises SurecountError."""
     modules = map(_module, pipeline.source.functions.values())
-    return user_modules.files_of(pipeline_file.resolve().parent, modules) | _data_files(pipeline_file, pipeline)
+    data = _data_files(pipeline_file, pipeline)
+    return user_modules.files_of(pipeline_file.resolve().parent, modules, data) | data
 
 
 def users_code(pipeline_file: Path, pipeline: Pipeline) -> Code:
@@ -81,13 +82,19 @@ def _data_files(pipeline_file: Path, pipeline: Pipeline) -> dict[str, Path]:
 
 def package_for(target: Path, pipeline_file: Path, pipeline: Pipeline) -> None:
     """Copy the code of a pipeline's jobs into the folder ``target``: ours, and :func:`users_files`."""
+    package_users_files(target, pipeline_file, pipeline)
+    _write(target, _with_bytecode(_our_files()))
+
+
+def package_users_files(target: Path, pipeline_file: Path, pipeline: Pipeline) -> None:
+    """Copy the user's part of :func:`package_for` into the folder ``target``."""
     theirs = users_files(pipeline_file, pipeline)
     # Without an __init__.py, any other package of that name on a worker would hide the user's.
     tops = {name.partition("/")[0] for name in theirs}
     inits = {f"{top}/__init__.py": b"" for top in shared_names.PACKAGES if top in tops}
     # Not as a zip: Flink 2.3's client fails to unpack one, because it has two versions of commons-io.
     files = inits | {name: path.read_bytes() for name, path in theirs.items()}
-    _write(target, files | _with_bytecode(_our_files()))
+    _write(target, files)
 
 
 def add_audit(target: Path) -> None:

@@ -11,7 +11,7 @@ from surecount._util import clock
 from surecount._util.waiting import WaitTimeoutError
 from surecount.answers.view import places
 from surecount.answers.view.memory import memories_of
-from surecount.cluster.flink.accepted import check_accepted
+from surecount.cluster.flink.accepted import FAILS_TRIAL, check_accepted
 from surecount.cluster.flink.launch import WaitingClient
 from surecount.cluster.flink.launchers import refuse_on_application, refuse_own_jobs
 from surecount.cluster.flink.rest import Flink, FlinkJob
@@ -144,6 +144,17 @@ class Control(Life):
         causes = self.failing(jobs)
         return [_of_failing(plan, causes[plan.job]) if plan.job in causes else plan for plan in plans]
 
+    def try_rules(self, jobs: Sequence[Job], accepted: Collection[str] = ()) -> None:
+        """Try new rules on the newest records, as each start and upgrade does. It changes nothing.
+
+        Raises SurecountError with examples if the shipped code rejects what the old rules count.
+        """
+        if jobs and FAILS_TRIAL not in accepted:
+            from surecount.operate.lifecycle.new_rules import try_new_rules  # it loads the decoder
+
+            self._on_step(f"trying the rules of {self._pipeline.name} on the newest records")
+            try_new_rules(self._pipeline, self._file, self._folders(), jobs, self._on_note)
+
     def subtasks(self, jobs: Sequence[Job], parallelism: int) -> dict[Job, Subtasks]:
         """Say how many subtasks each job can use, and how a parallelism divides its buckets. Relays have none."""
         return placing.subtasks(self._pipeline, self._folders(), jobs, parallelism)
@@ -157,6 +168,7 @@ class Control(Life):
         if not changing:
             return {}
         self._prepare([plan.job for plan in changing], parallelism, accepted)
+        self.try_rules([plan.job for plan in changing], accepted)
         return self._upgrade().run(changing, within_s=within_s, parallelism=parallelism, accepted=accepted)
 
     def _start(

@@ -86,6 +86,9 @@ class Life:
     ) -> None:
         """Apply the start policy, before any job is started or stopped. This class has none."""
 
+    def try_rules(self, jobs: Sequence[Job], accepted: Collection[str] = ()) -> None:
+        """Try the rules that ``jobs`` are about to take. This class starts them untried."""
+
     def running(self, jobs: Sequence[Job]) -> dict[Job, FlinkJob]:
         """Find the ``jobs`` that run. Raises SurecountError if one of them runs twice."""
         found = {}
@@ -164,6 +167,7 @@ class Life:
         if snapshot is None:
             for job in jobs:
                 check_outputs_empty(self._pipeline, job)
+        self.try_rules(jobs, accepted)
         done: list[Submitted] = []
         troubles = Troubles()
         for job in jobs:
@@ -201,6 +205,7 @@ class Life:
         running = self.running(jobs)
         for job, one in running.items():
             self._check_running(job, one)
+        self.try_rules([job for job in jobs if job not in running], accepted)
         ids = {}
         troubles = Troubles()
         for job in jobs:
@@ -224,6 +229,7 @@ class Life:
             raise SurecountError(
                 f"{needed} more slots are needed, but {free} are free", "add TaskManagers or slots first", exit_code=1
             )
+        self.try_rules([*running], accepted)
         ids = {}
         for job, old in running.items():
             self._run(job, old.id)  # refuses a job that the ledger does not know

@@ -18,6 +18,8 @@ from surecount.cluster.flink import code, launch, rest, snapshots, storage, tran
 from surecount.cluster.flink.client import client_environment
 from surecount.cluster.local.stack import Stack
 from surecount.model.config import loading, stored
+from surecount.operate.lifecycle import trial
+from tests.simulation.flink import trial_process
 from tests.simulation.flink.graph import Graph
 from tests.simulation.flink.installation import SLOTS, Installation, version_of
 from tests.simulation.flink.job import Job, Phase
@@ -72,6 +74,7 @@ class Cluster:
         patch.setattr(launch, "subprocess", Programs(self))
         patch.setattr(transactions, "subprocess", Programs(self))
         patch.setattr(snapshots, "_reader", self._snapshot_reader)
+        patch.setattr(trial, "_ask", partial(trial_process.ask, self.world.folder))
 
     def _replace_stack(self, patch: pytest.MonkeyPatch) -> None:
         for name in ("FLINK_CONF_DIR", "FLINK_LIB_DIR"):
