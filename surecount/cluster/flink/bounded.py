@@ -140,7 +140,7 @@ def _stuck(name: str, job_id: str, cause: str, job: Job | None) -> SurecountErro
     hints = (
         _hint(cause),
         "it continues once the cause is gone; `surecount jobs` shows its state",
-        f"to change the file or the code, cancel it (Flink's UI, or `flink cancel {job_id}`), then run `surecount "
+        f"to change the file or the code, run `surecount stop PIPELINE`, then `surecount "
         f"submit PIPELINE --job {job.short_name if job else 'JOB'} --bounded --from latest`",
     )
     return SurecountError(

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
+from surecount.cluster.flink.accepted import FAILS_TRIAL
 from tests.simulation.commands import Done
 from tests.simulation.flink import Cluster
 from tests.simulation.histories.faults import Fault
@@ -76,6 +77,9 @@ class Owner(Terminal):
                     continue
             if not self.may_be_refused:
                 raise Fault("refused without a cause", f"{words[0]}: {message}")
+            if FAILS_TRIAL in codes_in(message) and FAILS_TRIAL not in words:  # the owner wants the stricter rules
+                words += ("--accept", FAILS_TRIAL)
+                continue
             if part_in(message):  # that is a matter of billing
                 break
             cure = next((cure for cure in cures_in(message) if self._is_new(cure, tried)), None)
