@@ -133,7 +133,7 @@ class _Backlog:
             committed = log.committed(job.group_id, bounds)
             unread = {at: (max(low, committed.get(at, low)), high) for at, (low, high) in bounds.items()}
             # Not by offsets alone, which also count the markers of transactions.
-            self._next = {at: records[0].offset() for at, records in log.sample(unread).items() if records}
+            self._next = {at: records[0].offset() or 0 for at, records in log.sample(unread).items() if records}
 
     def is_begun(self) -> bool:
         """Whether the job has committed one of the records, or none waits."""
