@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import sys
-from collections.abc import Mapping
+from dataclasses import replace
 from types import ModuleType
 from typing import Any, NamedTuple
 
@@ -145,12 +145,10 @@ class Gateway(Owner):
         self.send(0, units=2)
         self.send(0, units=None, n=4)
 
-    def check_audits(self) -> Mapping[str, Any]:
+    def check_audits(self) -> None:
         assert self.follow() == []
-        report: Mapping[str, Any] = self.ask("audit")
-        for books in report["books"]:
+        for books in self.ask("audit")["books"]:
             assert not {account: books[account] for account in ACCOUNTS if books[account] < 0}
-        return report
 
     def billed(self) -> int:
         """Close January. What the present rules reject is written off."""
@@ -170,7 +168,7 @@ def test_the_audit_stays_green_and_a_recount_closes_the_month(simulate, name, id
     story = STORIES[name]
     gateway = Gateway(simulate, story.rules[0], ids)
     gateway.send_some()
-    gateway.check_audits()
+    gateway.check_audits()  # its subtotals and its state outlive the changes
     for rules in story.rules[1:]:
         gateway.change(rules)
         gateway.send_some()
@@ -258,22 +256,87 @@ def test_a_function_that_moves_an_event_needs_a_recount_of_the_closed_period(sim
     gateway.check_audits()
 
 
-def test_the_audit_says_why_the_code_of_a_run_cannot_be_imported(simulate, monkeypatch):
-    rates = ModuleType("installed_rates")
-    monkeypatch.setitem(sys.modules, rates.__name__, rates)
+def test_a_recount_takes_a_record_out_of_the_deleted_rejects(simulate):
+    gateway = Gateway(simulate, FIRST)
+    gateway.send_some()
+    gateway.change(BOTH_NAMES)
+    gateway.skip_to("2025-02-03")
+    gateway.command(*RECOUNT)
+    gateway.keep(20, "rejects")
+    gateway.world.kafka.apply_retention()
+
+    [books] = gateway.ask("audit")["books"]
+
+    assert (books["corrections"], books["rejected"], books["outputs_deleted"]) == (1, 0, 0)
+
+
+def after_a_lost_package(simulate: Any, monkeypatch: pytest.MonkeyPatch, rules: Rules) -> Gateway:
+    """January has 2 units, which code has counted that imports a package. That is no longer installed."""
+    monkeypatch.setitem(sys.modules, "installed_rates", ModuleType("installed_rates"))
     gateway = Gateway(simulate, FIRST)
     gateway.run.file.with_name("tariff.py").write_text(f"import installed_rates\n{TARIFF.format(events=FIRST.events)}")
     gateway.command("upgrade", "--yes")
     gateway.send(0)
-    gateway.change(FIRST._replace(events=FIRST.events.replace("10", "11")))
+    gateway.change(rules)
     gateway.skip_to("2025-02-03")
-    monkeypatch.delitem(sys.modules, rates.__name__)
+    # The next command is a new process.
     monkeypatch.setattr(run_code, "_unpacked", {})
-    for name in [name for name in sys.modules if name.startswith("_surecount_code_")]:
+    for name in [name for name in sys.modules if name.startswith(("_surecount_code_", "installed_rates"))]:
         monkeypatch.delitem(sys.modules, name)
+    return gateway
+
+
+def test_the_present_code_stands_in_for_code_that_cannot_be_imported(simulate, monkeypatch):
+    gateway = after_a_lost_package(simulate, monkeypatch, FIRST._replace(events=FIRST.events.replace("10", "11")))
 
     notes = gateway.ask("audit", expect=1)["notes"]
 
     assert [note for note in notes if "No module named 'installed_rates'" in note]
     gateway.command(*RECOUNT)
     assert gateway.billed() == 22
+
+
+def test_code_that_nothing_can_stand_in_for_is_named_and_leaves_no_negative_account(simulate, monkeypatch):
+    gateway = after_a_lost_package(simulate, monkeypatch, OTHER_FIELD)
+    gateway.command(*RECOUNT)
+
+    [books] = gateway.ask("audit", expect=1)["books"]
+
+    assert books["rejected"] == 0
+    assert "No module named 'installed_rates' → see `surecount audit`; install" in gateway.refusal(*CLOSE)
+
+
+IN_PYTHON = """
+import json
+import surecount as sc
+
+def read(value):
+    record = json.loads(value)
+    return record | {{"amount": record["{field}"]}}
+
+pipeline = sc.Pipeline(
+    name="shop",
+    kafka={{"bootstrap_servers": "{servers}"}},
+    source={{"topics": ["shop.in"], "event_time": {{"field": "ts", "unit": "ms"}}, "decode": read}},
+    aggregate=[{{"name": "monthly", "key": ["customer"], "sum": ["amount"], "window": "1 month"}}],
+)
+"""
+
+
+class InPython(Gateway):
+    """Its pipeline file is a module, whose decoder takes the amount from the one of its ``fields``."""
+
+    def write(self, rules: Rules) -> None:
+        self.run = replace(self.run, file=self.run.file.with_name("shop.py"))
+        self.run.file.write_text(IN_PYTHON.format(field=rules.fields, servers=self.run.cluster.bootstrap_servers))
+        forget_modules(self.run.file.parent)
+
+
+def test_the_audit_follows_a_decoder_in_the_pipeline_file(simulate):
+    gateway = InPython(simulate, Rules("units"), NO_IDS)
+    gateway.send_some()
+    gateway.change(Rules("seats"))
+    gateway.skip_to("2025-02-03")
+    gateway.check_audits()
+    gateway.command(*RECOUNT)
+    assert gateway.billed() == 15

@@ -77,6 +77,7 @@ def amended(report: Report, proof: Proof, plans: Sequence[AggregatePlan]) -> Rep
             is_newest = newest[plan.name] == index
             moves, adjusted = (found.moves[plan.name], found.adjusted[plan.name]) if is_newest else (Counter(), Tally())
             books[index] = replace(_moved(books[index], plan, moves, adjusted), voids=bool(proof.journal.voids))
+            books[index] = _without_negative_rejects(books[index], has_differences=bool(report.difference_count))
             if not found.is_exact:
                 books[index] = _with_deleted(books[index])
     return replace(
@@ -94,6 +95,14 @@ def _moved(books: Books, plan: AggregatePlan, moves: Counter[str], adjusted: Tal
     sums = {"corrections": _plus(plan, books.sums["corrections"], adjusted), "adjusted": _plus(plan, {}, adjusted)}
     corrections = books.corrections + adjusted.count
     return replace(books, **moved, corrections=corrections, adjusted=adjusted.count, sums={**books.sums, **sums})
+
+
+def _without_negative_rejects(books: Books, *, has_differences: bool) -> Books:
+    """A recount may take in records whose rejects the books lack: Kafka has deleted them, or they are a difference."""
+    lacking = max(0, -books.rejected)
+    deleted = min(lacking, books.outputs_deleted)
+    rejected = books.rejected + (lacking if has_differences else deleted)
+    return replace(books, rejected=rejected, outputs_deleted=books.outputs_deleted - deleted)
 
 
 def _with_arrivals(books: Books) -> Books:
