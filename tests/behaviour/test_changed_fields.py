@@ -218,6 +218,19 @@ def test_a_recount_stays_proven_by_its_own_code(simulate, ids):
     assert [row["sum"]["amount"] for row in gateway.rows()] == [70]
 
 
+def test_the_stored_proof_of_a_recount_does_not_hold_for_later_code(simulate):
+    gateway = Gateway(simulate, FIRST._replace(fields=ints("units", "seats")))
+    gateway.send(0)
+    gateway.change(FIRST)  # the same code, with other fields
+    gateway.skip_to("2025-02-03")
+    gateway.command(*RECOUNT)
+    gateway.change(FIRST._replace(events=FIRST.events.replace("10", "11")))
+
+    assert "was counted by other code" in gateway.refusal(*CLOSE)
+    gateway.command(*RECOUNT)
+    assert gateway.billed() == 22
+
+
 def test_a_closed_period_keeps_its_numbers_if_the_new_code_cannot_read_it(simulate):
     gateway = Gateway(simulate, FIRST)
     gateway.send(0, seats=None)

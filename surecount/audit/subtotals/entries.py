@@ -64,5 +64,8 @@ class ProvenEntries:
         return len(names)
 
     def _name(self, entry: Entry, spans: Sequence[Span]) -> str:
-        codes = sorted({*self._rules.codes} - {""})
+        codes = self._rules.codes
+        # With several codes, a proof also depends on which version has which.
+        if len({*codes}) == 1:
+            codes = [*filter(None, codes[:1])]
         return f"{digest_of(encode(entry), sorted(spans), *codes)}.json"
