@@ -404,7 +404,7 @@ class Client:
         trust_timestamps: bool = False,
         timeout_s: float = 120.0,
     ) -> Recounted:
-        """Count the closed windows from ``since`` to ``until`` again, and write the differences as adjustments.
+        """Count the windows from ``since`` to ``until`` again, and write the differences as adjustments.
 
         It does not ask. The outcome has the ``id`` of its entry in the journal, or None if nothing was written, the
         number of ``adjustments``, and ``to_dict()`` with all that ``surecount recount --json`` prints.
@@ -467,6 +467,7 @@ class Client:
         from surecount.answers.view import places
         from surecount.history.periods import bounds
         from surecount.operate.amend.close import Closer
+        from surecount.operate.amend.close_recounts import Recounter
         from surecount.operate.lifecycle.clusters import cluster_and_history, with_past
 
         pipeline = with_past(places.located(self._pipeline, self._file), self._directory, self._flink, self._on_note)
@@ -475,7 +476,7 @@ class Client:
         closed = Closer(
             pipeline=pipeline, flink=flink, history=past, accept=accept, dry_run=dry_run, timeout_s=timeout_s,
             on_note=self._on_note, on_step=_log.info, audit_folder=Path(audit or self._directory / "audit"),
-            fresh=fresh,
+            fresh=fresh, recount_with=Recounter(self._pipeline, self._file, self._directory, self._flink),
         ).close(period, are_chosen=bool(aggregates))  # fmt: skip
         for warning in closed.warnings:
             self._on_note(warning)

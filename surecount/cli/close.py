@@ -21,6 +21,7 @@ from surecount.history.evidence.proven import is_proven
 from surecount.history.periods import bounds
 from surecount.model.config import parse_duration
 from surecount.operate.amend.close import Closed, Closer
+from surecount.operate.amend.close_recounts import Recounter
 from surecount.operate.lifecycle import opening
 from surecount.operate.lifecycle.clusters import cluster_and_history, with_past
 
@@ -57,7 +58,9 @@ def close(
 
     `query --period NAME` then gives the same answer forever, and with --adjustments what came since.
     """
-    loaded = places.located(opening.load(pipeline, directory, flink), pipeline)
+    loaded = opening.load(pipeline, directory, flink)
+    recounter = Recounter(loaded, pipeline, directory, flink)
+    loaded = places.located(loaded, pipeline)
     bounds.parse(loaded, name, since, until, zone=zone, aggregates=aggregate or ())  # wrong usage needs no cluster
     timeout_s = parsed_option("--timeout", parse_duration, timeout) / 1000
     if audit is not None and not audit.is_dir():
@@ -78,7 +81,7 @@ def close(
         closed = Closer(
             pipeline=loaded, flink=cluster, history=history, accept=accept or (), dry_run=dry_run, timeout_s=timeout_s,
             on_note=print_note, on_step=on_step, audit_folder=audit or directory / "audit", fresh=fresh,
-            runner=runner_for(pipeline, directory, flink, parallelism),
+            runner=runner_for(pipeline, directory, flink, parallelism), recount_with=recounter,
             on_progress=lambda read, total: line.update(f"{steps[-1]}: {plural(read, 'offsets', of=total)}"),
         ).close(period, are_chosen=bool(aggregate))  # fmt: skip
     for warning in closed.warnings:

@@ -56,6 +56,7 @@ def lines(log: Journal, clocks: Clocks = IN_UTC) -> Iterator[Text]:
     undone = [
         *((entry, f"still unsettled: {clocks.named(span)}") for entry, span in log.unsettled()),
         *((entry, f"left open, and not recounted since: {clocks.named(span)}") for entry, span in log.left_open()),
+        *((entry, f"counted while open, and not settled: {clocks.named(span)}") for entry, span in log.counted_open()),
     ]
     for entry in log.entries:
         if entry.number > 1:

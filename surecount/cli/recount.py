@@ -27,6 +27,7 @@ from surecount.cli.console import (
 from surecount.cli.notes import print_note
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY
 from surecount.errors import SurecountError
+from surecount.history.outputs.measures import ADDITIVE
 from surecount.history.outputs.parsing import to_json
 from surecount.history.outputs.totals import Total
 from surecount.model import config
@@ -64,7 +65,7 @@ def recount(
     directory: Directory = DEFAULT_DIRECTORY,
     flink: FlinkUrl = None,
 ) -> None:
-    """Count closed windows again, and write the differences as adjustments.
+    """Count windows again, and write the differences as adjustments.
 
     It takes in backfills, and fills the past after an upgrade. The plan and the differences are shown first.
 
@@ -148,7 +149,8 @@ def _adjustments(number: int) -> str:
 
 
 def _plan(plan: Plan, clocks: Clocks) -> Iterator[str]:
-    yield from (f"recount {clocks.named(span)}" for span in plan.spans)
+    yield from (f"recount {clocks.named(span)}" for span in plan.closed)
+    yield from (f"recount {clocks.named(span)}, still open: `close` settles these windows" for span in plan.open)
     yield from (f"leave {clocks.named(span)}: these windows are still open" for span in plan.left_open)
     yield from (f"read {plural(number, 'offsets')} of {topic}" for topic, number in plan.offsets().items())
 
@@ -185,9 +187,11 @@ def _changes(row: Difference) -> Iterator[str]:
         yield f"count {row.before.count:,} → {row.after.count:,}"
     for kind, name in row.after.values:
         old, new = (one.get(kind, {}).get(name) for one in (before, after))
-        if old != new:
+        if old != new and (kind in ADDITIVE or not row.is_open):
             yield f"{kind} {name} {_text(kind, old)} → {_text(kind, new)}"
-    if row.before.is_marked:
+    if row.is_open:
+        yield "still open"
+    elif row.before.is_marked:
         yield "now complete"
 
 

@@ -54,7 +54,7 @@ def upgrade(
         _show(plans)
     refused(plans)
     if not as_json_ and (command := recount_command(plans, loaded, shlex.quote(str(pipeline)))):
-        out.print("to apply this to the past as well, run afterwards, when the open windows have closed:")
+        out.print("to apply this to the past as well, run afterwards:")
         out.print(f"  {command}", soft_wrap=True)
     ids: dict[Job, str] = {}
     changing = [one for one in plans if one.changes]

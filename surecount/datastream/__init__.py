@@ -173,7 +173,8 @@ def aggregate(
     spec = replace(spec, max_result_bytes=largest_record(settings, topics.results, topics.corrections))
     changes = AggregateChanges.between([earlier.aggregate_spec() for earlier in part.arguments.earlier], spec)
     if part.arguments.earlier:
-        changes = changes.with_other_rules(part.arguments.earlier[-1].spec(), settings.spec())
+        was = part.arguments.earlier[-1].spec()
+        changes = changes.with_other_rules(was, settings.spec(), has_other_code=part.arguments.has_other_code)
     java, bundle = get_gateway().jvm.surecount, bundles(settings)
 
     # Decode, filter and check the records of a batch. Those that cannot be used go to rejects. The others are combined

@@ -151,6 +151,8 @@ def _has_short_sets(run: Run, spec: Spec) -> bool:
 
 def _is_mixed(runs: Sequence[Run]) -> bool:
     """Whether the job may have marked open windows as partial for a change of rules."""
+    if len({run.code.digest for run in runs}) > 1:
+        return True
     pipelines = (run.pipeline() for run in runs)
     return any(Rules.of(now).chooses_other_records(Rules.of(was)) for was, now in pairwise(pipelines) if now is not was)
 

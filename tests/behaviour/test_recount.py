@@ -173,7 +173,7 @@ def test_history_after_an_upgrade(simulate):
     assert "--trust-timestamps" in refusal
     found = client.recount(since=to_rfc3339(then), until=to_rfc3339(now + DAY), reason="why", trust_timestamps=True)
     print(json.dumps(found.to_dict()))
-    assert {span.begin for span in found.plan.left_open} == {now + 2 * HOUR}
+    assert {span.begin for span in found.plan.open} == {now + 2 * HOUR}
     wait_for(run, then, now + HOUR, usage=601, all=601)
     adjustments = [one for one in outputs(run, run.pipeline.topics.corrections) if "adjustment" in one]
     assert {(one["aggregate"], one["start"]): one["adjustment"]["total"] for one in adjustments} == {

@@ -140,6 +140,13 @@ class Judge:
                     verdicts[rest[row]].near.append(event)
         return verdicts
 
+    def events(self, batch: Batch, aggregates: Collection[str]) -> Iterator[tuple[int, Event]]:
+        """The events that count in some aggregates, each with the number of its record."""
+        judged = batch.judged(self.truth)
+        for name, plan in self.plans.items():
+            if name in aggregates:
+                yield from self._events(judged, plan, plan.number, with_values=True)
+
     def _asked(self, judged: Judged, plan: AggregatePlan, number: int, question: Question) -> list[int]:
         counted = judged.counted
         rows = np.flatnonzero(counted.wanted[number])

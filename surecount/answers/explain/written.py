@@ -46,10 +46,9 @@ class Written:
 
     @property
     def is_closed(self) -> bool:
-        """Whether answers have it."""
-        return bool(self.results or self.corrections) or any(
-            "total" in one.value["adjustment"] for one in self.adjustments
-        )
+        """Whether an output shows that its window has ended."""
+        abouts = (output.value["adjustment"] for output in self.adjustments)
+        return bool(self.results or self.corrections) or any("total" in one and "open" not in one for one in abouts)
 
     def totals(self, plans: Sequence[AggregatePlan]) -> Totals:
         """The newest ``total`` of an adjustment, merged with the outputs that it does not replace."""

@@ -190,7 +190,7 @@ def read_rows(snapshot: Snapshot, query: Query) -> Answer:
     # Without a key, both tables have the same rows, but only one has distinct counts.
     table = snapshot.tables.all_keys(entry) if query.is_over_all_keys and entry.key else snapshot.tables.windows(entry)
     if query.with_open:
-        table = with_open(table, snapshot.tables.running(entry))
+        table = with_open(table, snapshot.tables.running(entry), snapshot.tables.windows(entry))
         snapshot = replace(snapshot, as_of=as_of_for(snapshot, query))
     spans = _runs(snapshot, query, entry) if needs_runs(query) else ()
     return _page(snapshot, query, rows_of(query, table, entry, snapshot.as_of.kept_since, spans))

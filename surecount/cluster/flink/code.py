@@ -110,6 +110,12 @@ def copy_users_files(folder: Path, target: Path) -> bool:
     return bool(theirs)
 
 
+def users_code_in(folder: Path) -> Code:
+    """The digests of the user's part of a folder of :func:`package_for`."""
+    paths = (path.relative_to(folder) for path in _files_in(folder))
+    return code_digests.of_files({path.as_posix(): folder / path for path in paths if path.parts[0] != PACKAGE.name})
+
+
 def _with_bytecode(ours: Mapping[str, Path]) -> dict[str, bytes]:
     files = {name: path.read_bytes() for name, path in ours.items()}
     modules = (name for name in ours if name.endswith(".py"))

@@ -235,7 +235,10 @@ def variables_of(run: Run, earlier: Sequence[Run], folder: Path) -> dict[str, st
     file.write_text(f"[{','.join(settings_for(before.pipeline()) for before in earlier)}]", encoding="utf-8")
     zones = folder / "zone rules.json"
     zones.write_text(json.dumps(run.zones), encoding="utf-8")
+    has_functions = bool(earlier and earlier[-1].pipeline().source.functions)
+    has_other_code = has_functions and earlier[-1].code.digest != run.code.digest
     return {
+        "SURECOUNT_OTHER_CODE": json.dumps(has_other_code),
         "SURECOUNT_ZONES": str(zones),
         "SURECOUNT_PLACEMENT": run.placement,
         "SURECOUNT_TOPIC_IDS": json.dumps(run.topic_ids),

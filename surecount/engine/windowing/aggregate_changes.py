@@ -50,9 +50,13 @@ class AggregateChanges:
         started = tuple(name for name, digest in now.counting.items() if counted.get(name) != digest)
         return replace(cls.between(earlier, now), started=started)
 
-    def with_other_rules(self, was: Spec, now: Spec) -> AggregateChanges:
-        """Add the aggregates whose open windows would have records by both of two specs of the raw topics."""
-        changed = [name for name in now.by_name if name in was.by_name and _rules(was, name) != _rules(now, name)]
+    def with_other_rules(self, was: Spec, now: Spec, *, has_other_code: bool = False) -> AggregateChanges:
+        """Add the aggregates whose open windows would have records by both of two specs of the raw topics.
+
+        A spec has only the names of the user's functions. ``has_other_code`` says that their files have changed.
+        """
+        shared = [name for name in now.by_name if name in was.by_name]
+        changed = [name for name in shared if has_other_code or _rules(was, name) != _rules(now, name)]
         return replace(self, started=tuple(dict.fromkeys((*self.started, *changed))))
 
 

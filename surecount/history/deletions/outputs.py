@@ -11,7 +11,7 @@ from surecount.cluster.kafka import topics
 from surecount.cluster.kafka.partition import TopicPartition
 from surecount.cluster.kafka.ranges import Ranges
 from surecount.history.deletions.retention import MAX_CLOCK_SKEW_MS, expired_until, passed_at
-from surecount.history.journal.entries import Cut, Void, offsets
+from surecount.history.journal.entries import Cut, Entry, Recount, Void, offsets
 from surecount.history.journal.log import Journal
 from surecount.history.log import KafkaLog, Offsets
 from surecount.history.versions import NO_PAST, History, Moment
@@ -25,7 +25,7 @@ class DeletedOutputs:
 
     - ``until``: the windows that end by then. With ``is_early``, those that start by then: the job has ended, and so
       has written windows before their end.
-    - ``voided``: the windows with these event times. A void may have adjusted them while they were open.
+    - ``voided``: the windows with these event times. An entry may have adjusted them while they were open.
     """
 
     partitions: tuple[TopicPartition, ...] = ()
@@ -64,14 +64,21 @@ def deleted_from(
     expired = _expired(pipeline, log, names, _began_ms(history, min(began, default=now)), now)
     until = max(min(at_ms, expired.get(topic, now)) for (topic, _), at_ms in appended.items()) + MAX_CLOCK_SKEW_MS
     lows = {at: low for at, (low, _) in ranges.items() if at[0] == pipeline.topics.corrections}
-    voided = voided_times((void for void in journal.voids if void.at <= until), lows)
+    voided = voided_times((entry for entry in journal.own if entry.at <= until), lows)
     return DeletedOutputs(tuple(sorted(ranges)), until, voided=voided)
 
 
-def voided_times(voids: Iterable[Void], lows: Offsets) -> frozenset[int]:
-    """The event times of the voids that may have lost adjustments, if the corrections begin at ``lows``."""
-    lost = (void for void in voids if any(offsets(void.cut.outputs).get(at, 0) < low for at, low in lows.items()))
-    return frozenset(taken.event_time for void in lost for taken in void.taken)
+def voided_times(entries: Iterable[Entry], lows: Offsets) -> frozenset[int]:
+    """Times in the windows that may have lost adjustments from before their end, if corrections begin at ``lows``."""
+    times: set[int] = set()
+    for entry in entries:
+        if not any(offsets(entry.cut.outputs).get(at, 0) < low for at, low in lows.items()):
+            continue
+        if isinstance(entry, Void):
+            times.update(taken.event_time for taken in entry.taken)
+        elif isinstance(entry, Recount):
+            times.update(entry.open_starts)
+    return frozenset(times)
 
 
 def _began_ms(history: History | None, otherwise: int) -> int:

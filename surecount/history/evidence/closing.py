@@ -113,7 +113,7 @@ def _verdict(facts: PeriodFacts, audit: AuditFacts | None) -> Verdict:
         input=Part.of(_of_input(facts, audit), "no witness misses a record, and the audit has checked each window"),
         rules=rules,
         once=Part.of(_of_once(facts, audit), once_evidence),
-        exact=Part.of(_of_exact(facts, rules), "no row has a mark"),
+        exact=Part.of(_of_exact(facts, rules, audit), "no row has a mark"),
         continuous=Part.of(facts.of_input.of_adjustments, continuous_evidence if earlier else "it is the first period"),
         whole=Part.of(_of_whole(facts, audit), whole.evidence(facts.rejects)),
     )
@@ -172,12 +172,14 @@ def neighbours_of(facts: PeriodFacts) -> once.Neighbours:
     )
 
 
-def _of_exact(facts: PeriodFacts, rules: Part) -> Iterator[Doubt]:
+def _of_exact(facts: PeriodFacts, rules: Part, audit: AuditFacts | None) -> Iterator[Doubt]:
     period = facts.period
     unsettled: list[Span] = [period.clipped(span) for _, span in facts.journal.unsettled() if period.overlaps(span)]
     fix = partial(recount_fix, obstacle=facts.obstacle, zone=period.zone)
     cause = next((doubt for doubt in rules.doubts if doubt.code in (PARTIAL, MIXED_RULES)), None)
     for doubt in exact.doubts(period.spans, facts.marked, unsettled, fix):
+        if doubt.code == PARTIAL and audit is None and cause is None and facts.rules.has_changed_code:
+            continue  # only the audit tells what the other code has changed
         # Other rules are the cause of that mark, so their code accepts it, and their cure removes it.
         yield cause._replace(problem=doubt.problem) if cause and doubt.code == PARTIAL else doubt
 

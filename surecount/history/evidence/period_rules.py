@@ -77,6 +77,11 @@ class PeriodRules:
         return {aggregate.name: {**parts[aggregate.name]} for aggregate in self._period.aggregates}
 
     @property
+    def has_changed_code(self) -> bool:
+        """Whether an upgrade has changed the user's code, and nothing else, in some of the period's windows."""
+        return any(other.is_code_only for other in self._others)
+
+    @property
     def _code_here(self) -> str:
         return loaded_code.code_of(self._pipeline.source).digest
 
@@ -92,7 +97,7 @@ class PeriodRules:
             yield Doubt(NO_LEDGER, problem, fix)
 
     def of_recounts(self) -> Iterator[Doubt]:
-        """The windows that a recount has left out, which so have the rules from before it."""
+        """The windows that a recount has left out, or has counted only before their end."""
         period = self._period
         left = [(recount, period.clipped(span)) for recount, span in self._journal.left_open() if period.overlaps(span)]
         if left:
@@ -100,6 +105,12 @@ class PeriodRules:
             problem = f"{recount.id} has left out the windows of {span.aggregate} from {shown(span.begin, period.zone)}"
             fix = recount_fix([span for _, span in left], self._obstacle, period.zone)
             yield Doubt(LEFT_OPEN, f"{problem}, which were open then", fix)
+        early = [(one, period.clipped(span)) for one, span in self._journal.counted_open() if period.overlaps(span)]
+        if early:
+            recount, span = early[0]
+            problem = f"{recount.id} has counted the windows of {span.aggregate} from {shown(span.begin, period.zone)}"
+            fix = recount_fix([span for _, span in early], self._obstacle, period.zone)
+            yield Doubt(LEFT_OPEN, f"{problem} while they were open, and they are not settled", fix)
 
     def before_audit(self) -> Iterator[Doubt]:
         """The doubts that no audit can clear."""

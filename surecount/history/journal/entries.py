@@ -23,6 +23,9 @@ _EVIDENCE_MEMBERS = ("code", "rules", "ids_config", "ends_ids_of", "kept", "shor
 _VERDICT_VERSION = 4
 """The version of an entry that is about rejects, and of a closed period with a ``verdict``."""
 _VERDICT_MEMBERS = ("verdict", "rejects_cut")
+_OPEN_VERSION = 5
+"""The version of a recount that has counted open windows."""
+_OPEN_MEMBERS = ("open", "open_starts")
 _DIGEST_BITS = 256
 OF_BYTES = "b:"
 """Begins the digest of a fingerprint, unless 0.4.0 has written it. An entry with such a digest has version 3."""
@@ -137,7 +140,8 @@ class _Entry:
 class Recount(_Entry):
     """A range of time was counted again.
 
-    - ``spans``: the windows that it has counted. ``left_open``: those of the range that were still open.
+    - ``spans``: the windows that it has counted. ``left_open``: the open ones that it could not count.
+    - ``open``: those of ``spans`` that were still open. ``open_starts``: the starts of those that it has adjusted.
     - ``begins``: where it began to read the raw topics. It read them up to the cut.
     - ``replayed``: without deduplication, the rejected records that it left out, since a replay had sent them again.
     - ``config``, ``zones``: the pipeline that it counted by, as in the run ledger.
@@ -149,6 +153,8 @@ class Recount(_Entry):
     reason: str
     spans: tuple[Span, ...]
     left_open: tuple[Span, ...] = ()
+    open: tuple[Span, ...] = ()
+    open_starts: tuple[int, ...] = ()
     begins: Positions
     replayed: tuple[Origin, ...] = ()
     config: dict[str, Any] = field(repr=False)
@@ -156,6 +162,10 @@ class Recount(_Entry):
     adjustments: Digest = Digest()
     counts: dict[str, int] = field(default_factory=dict)
     code: str = ""
+
+    def was_open(self, aggregate: str, start: int) -> bool:
+        """Whether it has counted a window before its end."""
+        return any(span.has(aggregate, start) for span in self.open)
 
 
 @dataclass(frozen=True)
@@ -360,18 +370,21 @@ def encode(entry: Entry) -> bytes:
 def _format_of(entry: Entry) -> tuple[int, set[str]]:
     """The lowest version that can hold an entry, and the members that this version lacks."""
     empty = {name for name in _EVIDENCE_MEMBERS if not getattr(entry, name, None)}
+    if isinstance(entry, Recount) and entry.open:
+        return _OPEN_VERSION, empty
     if isinstance(entry, OfRejects) or (isinstance(entry, Close) and entry.verdict):
         return _VERDICT_VERSION, empty
+    later = {*_VERDICT_MEMBERS, *_OPEN_MEMBERS, *empty}
     has_new_digests = isinstance(entry, Void) and any(one.digest.startswith(OF_BYTES) for one in entry.fingerprints)
     if len(empty) < len(_EVIDENCE_MEMBERS) or has_new_digests:
-        return _EVIDENCE_VERSION, {*_VERDICT_MEMBERS, *empty}
+        return _EVIDENCE_VERSION, later
     has_sections = isinstance(entry, Close) and "sections" in entry.parts
     if entry.generation > 1 or has_sections or (isinstance(entry, Void) and entry.fingerprints):
-        return _GENERATIONS_VERSION, {*_VERDICT_MEMBERS, *empty}
-    return VERSION, {"generation", "fingerprints", *_VERDICT_MEMBERS, *empty}
+        return _GENERATIONS_VERSION, later
+    return VERSION, {"generation", "fingerprints", *later}
 
 
 def decode(value: bytes, what: str) -> Entry:
     """Read an entry. Raises ValueError, and NewerFormatError that names it as ``what``."""
-    version_of(orjson.loads(value), _VERDICT_VERSION, what)
+    version_of(orjson.loads(value), _OPEN_VERSION, what)
     return _adapter().validate_json(value)

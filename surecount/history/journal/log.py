@@ -158,6 +158,10 @@ class Journal:
         """The windows that were too young for a recount, and that no later one has counted."""
         return [(one, rest) for one in self.recounts for rest in self._not_redone(one, one.left_open, by_voids=False)]
 
+    def counted_open(self) -> list[tuple[Recount, Span]]:
+        """The windows whose newest recount has counted them before their end. A recount after it settles them."""
+        return [(one, rest) for one in self.recounts for rest in self._not_redone(one, one.open, by_voids=False)]
+
     def _not_redone(self, entry: Entry, spans: tuple[Span, ...], *, by_voids: bool) -> list[Span]:
         left = list(spans)
         for later in (one for one in self.own if one.number > entry.number):

@@ -163,7 +163,8 @@ def _as_rounded(values: Any, added: Any) -> Any:
 def _not_partial(total: Total) -> Total:
     """The job marks each correction of a window that began before an upgrade. Only the total knows if that holds."""
     marks = MARKS[PARTIAL_MEASURES].values()
-    return replace(total, parts={at: value for at, value in total.parts.items() if at[0] not in marks})
+    parts = {at: value for at, value in total.parts.items() if at[0] not in marks}
+    return replace(total, is_partial=False, parts=parts)
 
 
 def _unsettled(total: Total) -> Total:

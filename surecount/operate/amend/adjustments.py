@@ -31,6 +31,7 @@ class Adjustments:
         self._as_of = {kind: cut.outputs.get(getattr(pipeline.topics, kind), []) for kind in ("results", "corrections")}
         self._file = tempfile.TemporaryFile("a+b")  # noqa: SIM115
         self._counts: Counter[str] = Counter()
+        self._open_starts: set[int] = set()
         self._markers = tempfile.TemporaryFile("a+b")  # noqa: SIM115
         self._replay = pipeline.topics.replay
         self._generation = pipeline.generation
@@ -51,6 +52,11 @@ class Adjustments:
     def counts(self) -> dict[str, int]:
         """The sum of their counts, by aggregate."""
         return dict(sorted(self._counts.items()))
+
+    @property
+    def open_starts(self) -> tuple[int, ...]:
+        """The starts of the open windows among them."""
+        return tuple(sorted(self._open_starts))
 
     def add(
         self,
@@ -74,6 +80,8 @@ class Adjustments:
         rest = b"," + to_json(members)[1:]
         self._file.write(b"%b\t%b\n" % (head, rest))  # JSON escapes both
         self._counts[cell.aggregate] += change.count
+        if is_open:
+            self._open_starts.add(cell.start)
 
     def mark(self, event_id: EventId, time_ms: int | None = None) -> None:
         """Tell ingest to drop the copies of an event: forever, or as if it had passed the event with this time."""

@@ -65,6 +65,7 @@ from surecount.model.config import Pipeline
 from surecount.model.config.generations import REBUILD
 from surecount.operate.amend import close_candidate, close_findings, recount_plan
 from surecount.operate.amend.close_candidate import Candidate, Followed
+from surecount.operate.amend.close_recounts import Recounter, due_recounts
 from surecount.operate.amend.close_rejects import period_rejects
 from surecount.operate.amend.period_outputs import read_rows
 from surecount.operate.amend.period_rows import FromView, from_view
@@ -108,6 +109,7 @@ class Closer:
     - ``audit_folder``: the ``--state`` of ``audit --follow``, which proves what Kafka has deleted.
     - ``fresh``: take no amount from stored subtotals, and store none.
     - ``runner``: runs the audit's tasks. By default, local processes do.
+    - ``recount_with``: settles the windows that a recount has counted while they were open.
     - ``on_step`` gets the name of each step, and ``on_progress`` the numbers of offsets that it has read and will read.
     """
 
@@ -123,6 +125,7 @@ class Closer:
     audit_folder: Path | None = None
     fresh: bool = False
     runner: Runner | None = None
+    recount_with: Recounter | None = None
 
     def close(self, period: Period, *, are_chosen: bool = False) -> Closed:
         """Close a period, unless it is closed. ``are_chosen`` says that the user has named its aggregates.
@@ -195,11 +198,18 @@ class Closer:
             )
 
     def _prepare(self, period: Period, journal: Journal, of_input: PeriodInput) -> Journal:
-        """Refuse what needs no cut, and settle voids. Returns the journal after that."""
+        """Refuse what needs no cut, and settle recounts and voids. Returns the journal after that."""
         check_fits(period)
         if of_input.is_stuck:
             self._check_accepted(of_input.doubts)
-        if self.dry_run or not journal.voids:
+        if self.dry_run:
+            return journal
+        if self.recount_with and (due := due_recounts(self.pipeline, self.history, journal, period)):
+            self._take_cut(period)  # refuses while a window is open
+            self.on_step("settling recounts")
+            self.recount_with.settle(due, self.timeout_s, self.on_note)
+            journal = read_journal(self.pipeline)
+        if not journal.voids:
             return journal
         self.on_step("settling voids")
         Voiding(self.pipeline, self.flink, self.history, self.timeout_s, on_note=self.on_note).settle()

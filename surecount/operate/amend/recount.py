@@ -1,9 +1,9 @@
-"""Count closed windows again from the raw topics, and write adjustments (docs/guides/corrections.md)."""
+"""Count windows again from the raw topics, and write adjustments (docs/guides/corrections.md)."""
 
 from __future__ import annotations
 
 import random
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from functools import partial
 from pathlib import Path
@@ -22,7 +22,7 @@ from surecount.history.cuts.aligned_cut import take_cut
 from surecount.history.defaults import continuing
 from surecount.history.evidence.input.lost_books import check_may_amend
 from surecount.history.evidence.rules import other_rules
-from surecount.history.journal.entries import Cut, Origin, Recount, encode, positions
+from surecount.history.journal.entries import Cut, Origin, Recount, Span, encode, positions
 from surecount.history.journal.log import Journal, without
 from surecount.history.journal.reading import end_of_journal, read_journal
 from surecount.history.journal.writing import OvertakenError, append, retried
@@ -47,7 +47,8 @@ from surecount.operate.amend import (
     recount_rejects,
 )
 from surecount.operate.amend.adjustments import Adjustments
-from surecount.operate.amend.recount_differences import Comparison, Row, compare
+from surecount.operate.amend.job_state import JobState
+from surecount.operate.amend.recount_differences import Comparison, OpenWindows, Row, compare
 from surecount.operate.amend.recount_input import Input, without_needless
 from surecount.operate.amend.recount_plan import Plan
 from surecount.operate.amend.recount_range import ranges
@@ -206,13 +207,15 @@ class _Attempt:
             timeout_s=options.timeout_s, on_note=self._to.note, on_wait=self._to.step,
         )  # fmt: skip
         self._to.step("looking for the input")
-        plan = recount_plan.plan(pipeline, asked, cut, self._runs, self._journal, self._history)
+        plan = recount_plan.plan(
+            pipeline, asked, cut, self._runs, self._journal, self._history, takes_open=not options.is_rebuilding
+        )
         if plan.input is not None:
             past = self._history.get("aggregate", NO_PAST)
             plan = replace(plan, input=without_needless(plan.input, pipeline, self._limits, plan.spans, past))
         self._to.planned(plan)
         if plan.input is None:
-            self._note("no window of the range is closed, so nothing was recounted")
+            self._note("the range has no window that can be counted yet, so nothing was recounted")
             return Recounted(plan, notes=tuple(self._notes), dry_run=options.dry_run)
         if (found := self._finish(plan, plan.input)) is not None:
             return found
@@ -236,7 +239,7 @@ class _Attempt:
         replayed = recount_rejects.replayed_originals(pipeline, read, self._to.progress, scope)
         counted = self._count(plan, raw, replayed, scope)
         with Adjustments(pipeline, f"recount-{head['number']}", options.reason, plan.cut) as adjustments:
-            comparison = self._compare(plan, counted, adjustments)
+            comparison = self._compare(plan, raw, scope, counted, adjustments)
             if comparison.lowered and raw.may_skip_records:
                 return None
             self._check_doubts(raw, comparison)
@@ -247,6 +250,7 @@ class _Attempt:
             self._to.counted(found)
             entry = Recount(
                 **head, cut=plan.cut, reason=options.reason, spans=plan.spans, left_open=plan.left_open,
+                open=plan.open, open_starts=adjustments.open_starts,
                 begins=positions(raw.begins.items()), replayed=replayed, config=config_of(pipeline), zones=self._zones,
                 adjustments=adjustments.digest, counts=adjustments.counts, code=self._runs.aggregate[-1].code.digest,
             )  # fmt: skip
@@ -282,12 +286,18 @@ class _Attempt:
             parallelism=self._options.parallelism, on_progress=self._to.progress, on_note=self._to.note,
         )  # fmt: skip
 
-    def _compare(self, plan: Plan, counted: counting.Counted, adjustments: Adjustments) -> Comparison:
+    def _compare(
+        self, plan: Plan, raw: Input, scope: Scope | None, counted: counting.Counted, adjustments: Adjustments
+    ) -> Comparison:
         self._to.step("comparing")
         pipeline = self._pipeline
         aggregates = {span.aggregate: pipeline.spec().by_name[span.aggregate] for span in plan.spans}
-        with Sorted[Row]() as rows:
+        with Sorted[Row]() as rows, Sorted[Row]() as held:
             rows.extend((*cell_of(value), value) for _, value in counted.results())
+            if plan.open:
+                self._to.step("counting what the job has in its open windows")
+                job = JobState(pipeline, self._history, plan.open, self._to.progress)
+                held.extend(job.rows(plan.cut, raw.begins, scope))
             written = read_totals(pipeline, plan.cut, plan.spans, on_progress=self._to.progress)
             comparison = compare(
                 aggregates,
@@ -296,9 +306,14 @@ class _Attempt:
                 adjustments,
                 moved(self._journal, plan.cut),
                 lists_all=self._options.lists_all,
+                open_windows=OpenWindows(plan.open, held, self._mixed(plan)),
             )
         recount_plan.check_outputs(pipeline, plan.spans, plan.cut, self._journal, self._history)
         return comparison
+
+    def _mixed(self, plan: Plan) -> list[Span]:
+        """The open windows that the job may have counted by other rules, whatever a recount has adjusted since."""
+        return [other.span for other in other_rules(self._pipeline, self._history, Journal(), plan.open)]
 
     def _check_doubts(self, raw: Input, comparison: Comparison) -> None:
         doubt = max(raw.doubts, key=lambda one: one.until, default=None)
@@ -379,10 +394,20 @@ def moved(journal: Journal, cut: Cut) -> set[str]:
     return {entry.id for entry in journal.with_cuts if has_moved(entry.cut)}
 
 
+def _counted_again(journal: Journal, entry: Recount) -> Iterator[Span]:
+    """The windows of an entry that an earlier recount has counted while they were open."""
+    for _, early in journal.counted_open():
+        for span in entry.spans:
+            if span.aggregate == early.aggregate and span.begin < early.end and early.begin < span.end:
+                yield span._replace(begin=max(span.begin, early.begin), end=min(span.end, early.end))
+
+
 def tells_more(journal: Journal, entry: Recount, has_rejects: Callable[[], bool]) -> bool:
     """Whether an entry without adjustments still changes something: what is left to do, a replay, or a close."""
     after = replace(journal, entries=(*journal.entries, entry))
     if after.unsettled() != journal.unsettled():
+        return True
+    if any(not entry.was_open(span.aggregate, span.begin) for span in _counted_again(journal, entry)):
         return True
     if {span for _, span in after.left_open()} != {span for _, span in journal.left_open()}:
         return True

@@ -2,16 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Mapping
-from dataclasses import dataclass, field
-from typing import Any
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from functools import reduce
+from heapq import merge
+from itertools import groupby
+from operator import itemgetter
+from typing import Any, NamedTuple
 
 from surecount.engine.fields.times import to_rfc3339
-from surecount.history.outputs.measures import KINDS, Name
-from surecount.history.outputs.merging import Merged
-from surecount.history.outputs.parsing import parse
+from surecount.history.journal.entries import Span
+from surecount.history.outputs.measures import ADDITIVE, KINDS, Name, unsettled_of
+from surecount.history.outputs.merging import Merged, merge_parsed
+from surecount.history.outputs.parsing import parse, read_output
 from surecount.history.outputs.totals import Total
-from surecount.model.spec import Aggregate
+from surecount.model.spec import FOREVER, Aggregate
 from surecount.operate.amend.adjustments import Adjustments
 from surecount.operate.amend.totals import Cell, Written
 
@@ -28,6 +33,7 @@ class Difference:
     before: Total
     after: Total
     change: Total
+    is_open: bool = False
 
     def to_dict(self) -> dict[str, Any]:
         """As JSON."""
@@ -54,16 +60,38 @@ class Changes:
 class Comparison:
     """The changes by aggregate.
 
-    ``lowered`` has, by aggregate, the first cell whose difference a missing record could explain.
+    ``lowered`` has, by aggregate, the first cell whose difference a missing record could explain. Unless it
+    ``changes_numbers``, the adjustments only remove the mark ``partial``.
     """
 
     aggregates: dict[str, Changes]
     lowered: dict[str, Cell] = field(default_factory=dict)
+    changes_numbers: bool = False
 
     @property
     def adjustments(self) -> int:
         """The number of keys and windows that differ."""
         return sum(changes.adjustments for changes in self.aggregates.values())
+
+
+class OpenWindows(NamedTuple):
+    """The ``spans`` that have no results yet.
+
+    ``held`` are sorted parts of what the job has in them; a cell may have several. It has counted the windows of
+    ``mixed`` by other rules, too.
+    """
+
+    spans: Sequence[Span] = ()
+    held: Iterable[Row] = ()
+    mixed: Sequence[Span] = ()
+
+
+class _Change(NamedTuple):
+    """The adjustment of a cell. ``before`` is what it had."""
+
+    before: Merged
+    total: Total | None
+    unsettled: Collection[Name] = ()
 
 
 def compare(
@@ -74,6 +102,7 @@ def compare(
     moved: Collection[str] = (),
     *,
     lists_all: bool = False,
+    open_windows: OpenWindows = OpenWindows(),  # noqa: B008  # it is immutable
 ) -> Comparison:
     """Add an adjustment for each cell that differs or has a mark. Both sides are sorted by cell.
 
@@ -82,44 +111,105 @@ def compare(
     """
     nothing = {name: Total.empty(aggregate) for name, aggregate in aggregates.items()}
     found = Comparison({name: Changes(empty.minus(empty)) for name, empty in nothing.items()})
-    for row, old in _paired(iter(counted), iter(written)):
-        cell = old.cell if old else Cell(*row[:4])  # type: ignore[index]
+    for cell, row, old, held in _by_cell(counted, written, open_windows.held):
+        is_open = _has(open_windows.spans, cell)
         changes = found.aggregates[cell.aggregate]
         changes.compared += 1
-        if row and old and len(old.outputs) == 1 and old.outputs[0].value == row[4]:
+        if row and old and not is_open and len(old.outputs) == 1 and old.outputs[0].value == row[4]:
             continue
         empty = nothing[cell.aggregate]
         after = Total.of(parse(row[4])) if row else empty
-        before = old.merged() if old else Merged(empty, empty, 0, False)
-        if not differs(before.total, after) and before.replaced_by not in moved:
+        if is_open:
+            is_mixed = _has(open_windows.mixed, cell)
+            needed = _of_open(aggregates[cell.aggregate], held, old, after, is_mixed=is_mixed)
+        else:
+            needed = _of_closed(old.merged() if old else Merged(empty, empty, 0, False), after, moved)
+        if needed is None:
             continue
+        before = needed.before
         change = after.minus(before.added)
         # The rounding of outputs without a remainder is no difference. But with other records, a small one is real.
         rounded = () if change.count else before.added.rounding.keys() & after.values.keys()
         same = {name for name in rounded if before.added.agrees(after, name)}
         change = Total.of_values(change.count, change.values | {name: empty.values[name] for name in same})
-        adjustments.add(cell, change, total=after)
+        adjustments.add(cell, change, total=needed.total, is_open=is_open, unsettled=needed.unsettled)
         changes.adjustments += 1
+        found.changes_numbers |= differs(replace(before.total, is_partial=False), after)
         changes.change = changes.change.joined(change)
         if lists_all or len(changes.first) < FIRST_ROWS:
-            changes.first.append(Difference(cell, before.total, after, change))
+            changes.first.append(Difference(cell, before.total, after, change, is_open))
         if takes_away(before.total, after, before.lacking):
             found.lowered.setdefault(cell.aggregate, cell)
     return found
 
 
-def _paired(counted: Iterator[Row], written: Iterator[Written]) -> Iterator[tuple[Row | None, Written | None]]:
-    row, old = next(counted, None), next(written, None)
-    while row or old:
-        if old is None or (row is not None and row[:4] < old.cell):
-            yield row, None
-            row = next(counted, None)
-        elif row is None or row[:4] > old.cell:
-            yield None, old
-            old = next(written, None)
+def _has(spans: Sequence[Span], cell: Cell) -> bool:
+    return any(span.has(cell.aggregate, cell.start) for span in spans)
+
+
+def _by_cell(
+    counted: Iterable[Row], written: Iterable[Written], held: Iterable[Row]
+) -> Iterator[tuple[Cell, Row | None, Written | None, list[Row]]]:
+    """Each cell with the recount's row, its outputs, and the parts that the job holds."""
+    sides: list[Iterable[tuple[Any, int, Any]]] = [
+        ((row[:4], 0, row) for row in counted),
+        ((outputs.cell, 1, outputs) for outputs in written),
+        ((row[:4], 2, row) for row in held),
+    ]
+    for cell, group in groupby(merge(*sides, key=itemgetter(0)), itemgetter(0)):
+        by_side: tuple[list[Any], ...] = ([], [], [])
+        for _, side, item in group:
+            by_side[side].append(item)
+        rows, outputs, parts = by_side
+        yield Cell(*cell), rows[0] if rows else None, outputs[0] if outputs else None, parts
+
+
+def _of_closed(before: Merged, after: Total, moved: Collection[str]) -> _Change | None:
+    """A closed window gets a total, unless its outputs are right."""
+    return _Change(before, after) if differs(before.total, after) or before.replaced_by in moved else None
+
+
+def _of_open(
+    aggregate: Aggregate, held: Sequence[Row], old: Written | None, after: Total, *, is_mixed: bool
+) -> _Change | None:
+    """An open window gets the difference from what the job holds, and from earlier adjustments.
+
+    Its result is left aside, if it has one already: that may have records from after the cut.
+    """
+    empty = Total.empty(aggregate)
+    outputs = [(one.partition, one.offset, read_output(parse(one.value))) for one in (old.outputs if old else ())]
+    outputs = [output for output in outputs if output[2][2] is not None]
+    if held:
+        of_job = reduce(Total.joined, (Total.of(parse(row[4])) for row in held))
+        outputs.append((0, FOREVER, (of_job, None, None)))  # as if it were the result
+    decimals = {measure.field.name for measure in aggregate.measures if measure.field.type == "decimal"}
+    before = merge_parsed(outputs, FOREVER, decimals) if outputs else Merged(empty, empty, 0, False)
+    known = before.total.with_decimals(decimals)
+    if not held:
+        # The job may never write a result for this key, so only a total gives it a row. Later records are not in it.
+        distinct = [name for name in after.values if not KINDS[name[0]].is_mergeable]
+        total = Total.of_values(after.count, after.values, is_partial=True, unsettled=distinct)
+        is_right = known.members() == total.members() or not (known.count or after.count)
+        return None if is_right else _Change(before, total)
+    additive = [name for name in after.values if name[0] in ADDITIVE]
+    added = empty.joined(before.added)
+    has_difference = added.count != after.count or not all(added.agrees(after, name) for name in additive)
+    unsettled = set()
+    for name in after.values.keys() - additive:
+        if not KINDS[name[0]].is_mergeable:
+            # Two sets of one size may still have other values.
+            is_doubted = has_difference or is_mixed
         else:
-            yield row, old
-            row, old = next(counted, None), next(written, None)
+            is_doubted = name not in known.values or not known.agrees(after.with_decimals(decimals), name)
+        if is_doubted:
+            unsettled.add(name)
+    is_marked = all(known.parts.get((unsettled_of(kind), field_name)) for kind, field_name in unsettled)
+    if is_marked and not has_difference:
+        return None
+    # The parts of a distinct count do not add up, so it says nothing about a missing record.
+    comparable = {name: value for name, value in known.values.items() if KINDS[name[0]].is_mergeable}
+    total = Total.of_values(known.count, comparable, unsettled=known.unsettled)
+    return _Change(replace(before, total=total), None, unsettled)
 
 
 def differs(before: Total, after: Total) -> bool:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from surecount._util.clock import now_ms
@@ -29,6 +29,7 @@ from surecount.model.config import Pipeline
 from surecount.model.config.describe import window_text
 from surecount.model.config.generations import REBUILD
 from surecount.model.spec import MAX_EVENT_TIME_MS
+from surecount.operate.amend import open_limits
 from surecount.operate.amend.recount_input import Input, find_input, first_offsets
 from surecount.operate.amend.recount_range import Range, divide, kept_from
 from surecount.operate.amend.totals import read_totals
@@ -36,13 +37,22 @@ from surecount.operate.amend.totals import read_totals
 
 @dataclass(frozen=True)
 class Plan:
-    """The windows that a recount counts and leaves open, and what it reads. ``input`` is None without windows."""
+    """The windows that a recount counts and leaves open, and what it reads. ``input`` is None without windows.
+
+    ``open`` are those of ``spans`` that have not closed yet.
+    """
 
     spans: tuple[Span, ...]
     left_open: tuple[Span, ...]
     cut: Cut
     input: Input | None
     notes: tuple[str, ...]
+    open: tuple[Span, ...] = ()
+
+    @property
+    def closed(self) -> list[Span]:
+        """The other spans."""
+        return [span for span in self.spans if span not in self.open]
 
     def offsets(self) -> dict[str, int]:
         """How many offsets it reads of each raw topic."""
@@ -56,15 +66,32 @@ class Plan:
 
     def to_dict(self) -> dict[str, Any]:
         """As JSON."""
-        return {"windows": _spans(self.spans), "left_open": _spans(self.left_open), "offsets": self.offsets()}
+        return {
+            "windows": _spans(self.spans),
+            "open": _spans(self.open),
+            "left_open": _spans(self.left_open),
+            "offsets": self.offsets(),
+        }
 
 
 def _spans(spans: Iterable[Span]) -> list[dict[str, str]]:
     return [{"aggregate": name, "from": to_rfc3339(begin), "to": to_rfc3339(end)} for name, begin, end in spans]
 
 
-def plan(pipeline: Pipeline, ranges: Sequence[Range], cut: Cut, runs: Runs, journal: Journal, history: History) -> Plan:
-    """Plan the recount of ``ranges``. Raises SurecountError with exit code 1 if it is refused."""
+def plan(
+    pipeline: Pipeline,
+    ranges: Sequence[Range],
+    cut: Cut,
+    runs: Runs,
+    journal: Journal,
+    history: History,
+    *,
+    takes_open: bool = False,
+) -> Plan:
+    """Plan the recount of ``ranges``. Raises SurecountError with exit code 1 if it is refused.
+
+    If it ``takes_open`` windows, those that it cannot count are left out, each with a note.
+    """
     aggregates, earlier = pipeline.spec().by_name, runs.earlier_windows()
     newest, spans, left_open = now_ms() + pipeline.source.max_ahead, [], []
     for span in (one.span for one in ranges):
@@ -77,15 +104,22 @@ def plan(pipeline: Pipeline, ranges: Sequence[Range], cut: Cut, runs: Runs, jour
         for period in journal.periods.values()
         if _is_touched(period, spans)
     ]
+    counted_open: list[Span] = []
+    if takes_open and left_open:
+        counted_open, left_open, causes = open_limits.choose(pipeline, left_open, cut, runs, journal, history)
+        spans += counted_open
+        notes += causes
     if not spans:
         return Plan((), tuple(left_open), cut, None, tuple(notes))
     refuse_gaps(pipeline, spans, runs.gaps(pipeline, cut.topic_ids))
     found = find_input(pipeline, cut, spans, runs, journal, history.get("aggregate", NO_PAST))
+    if counted_open and found.may_skip_records:  # no output of an open window would show that a record is missing
+        found = replace(found, begins=found.lows)
     refuse_gaps(pipeline, spans, found.gaps)
     check_outputs(pipeline, spans, cut, journal, history)
     _refuse_lost_bills(pipeline, spans, journal, history)
     _refuse_other_windows(pipeline, spans, cut, earlier)
-    return Plan(tuple(spans), tuple(left_open), cut, found, tuple(notes))
+    return Plan(tuple(spans), tuple(left_open), cut, found, tuple(notes), tuple(counted_open))
 
 
 def obstacle(

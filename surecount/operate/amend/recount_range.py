@@ -79,6 +79,17 @@ def divide(
     return [closed] if span.begin < middle else [], [still_open] if middle < end else []
 
 
+def split_open(span: Span, window: Window, first_ms: int) -> tuple[list[Span], list[Span]]:
+    """The windows of a span that start before ``first_ms``, and the others. Each part is listed if it has windows."""
+    middle = span.begin
+    if first_ms >= span.end:
+        middle = span.end
+    elif first_ms > span.begin:
+        middle = window_bounds.end(window, first_ms - 1)
+    earlier, later = span._replace(end=middle), span._replace(begin=middle)
+    return [earlier] if span.begin < middle else [], [later] if middle < span.end else []
+
+
 def kept_from(deleted: DeletedOutputs, span: Span, window: Window) -> int:
     """The start from which on the windows of a span have all their outputs. It may be after the span."""
     if not deleted.partitions:

@@ -14,7 +14,15 @@ from surecount._util.wording import plural
 from surecount.cluster.flink import job_jars, placement_rules, zone_rules
 from surecount.cluster.flink.accepted import check_accepted
 from surecount.cluster.flink.client import versions
-from surecount.cluster.flink.code import can_place_evenly, check_decode, hash_of_code, package_for, unzip_code, zip_code
+from surecount.cluster.flink.code import (
+    can_place_evenly,
+    check_decode,
+    hash_of_code,
+    package_for,
+    unzip_code,
+    users_code_in,
+    zip_code,
+)
 from surecount.cluster.flink.job_jars import JobJars
 from surecount.cluster.flink.launch import RefusedError, WaitingClient, build_ahead, launch
 from surecount.cluster.flink.launchers import APPLICATION, CLUSTER, launcher_of
@@ -272,6 +280,7 @@ def next_run(
         config=config_of(pipeline),
         config_hash=hash_of(config_of(pipeline)),
         code_hash=hash_of_code(shipped),
+        code=users_code_in(shipped),
         versions=versions(jars.environment) | jars.versions(),
         transactional_id_prefix=job.transactional_id_prefix(),
         accepted=tuple(start.accepted),
@@ -353,7 +362,7 @@ def build_successor(
         expected = replace(
             last, job_id=ledger.job_id(last.number + 1), parallelism=parallelism, bounded=False,
             config_hash=hash_of(config_of(pipeline)), code_hash=hash_of_code(shipped), limits=limits_of(pipeline, job),
-            zones=_zones(pipeline, job, runs), accepted=(),
+            zones=_zones(pipeline, job, runs), accepted=(), code=users_code_in(shipped),
         )  # fmt: skip
         variables = job_jars.choose(flink, environment).environment | known_voids(ledger, shipped.parent)
         with build_ahead(

@@ -67,6 +67,8 @@ class Model:
     """The windows that were recounted since their aggregate was last added to."""
     left_open: set[Window] = field(default_factory=set)
     """Those that a recount has left out, as they were open."""
+    counted_open: set[Window] = field(default_factory=set)
+    """Those that a recount has counted while they were open, and none since. A key may have a partial row at once."""
 
     upgraded_ms: int = -1
     """When an upgrade last changed the rules."""
@@ -189,28 +191,42 @@ class Model:
         self.upgraded_ms = now_ms if rules != self.rules else self.upgraded_ms
         self.rules = rules
 
-    def recount(self, begin: int, end: int, now_ms: int, names: Collection[str] = ()) -> None:
-        """The closed windows that overlap the range get the events that the present rules count."""
+    def recount(
+        self, begin: int, end: int, now_ms: int, names: Collection[str] = (), with_open: Collection[str] = ()
+    ) -> None:
+        """The windows that overlap the range get the events that the present rules count.
+
+        Open ones get them only in the aggregates ``with_open``.
+        """
         for aggregate in names or self.rules.aggregates:
-            if (open_start := self.rules.window(aggregate, now_ms)[0]) < end:
-                self.left_open.add((aggregate, open_start))
+            open_start = self.rules.window(aggregate, now_ms)[0]
+            self.counted_open -= {(aggregate, start) for start in self._starts(aggregate, begin, min(end, open_start))}
+            if open_start < end:
+                (self.counted_open if aggregate in with_open else self.left_open).add((aggregate, open_start))
             for name, event in self.events.items():
                 start, until = self.rules.window(aggregate, event["ts"])
-                if start < end and begin < until <= now_ms:
+                if start < end and begin < until and (until <= now_ms or aggregate in with_open):
                     self.counted[aggregate].discard(name)
                     if self.is_due(aggregate, name):
                         self.counted[aggregate].add(name)
                         self.marked.add(name)
                     window = aggregate, start
                     self.amended.add(window)
-                    self.recounted.add(window)
+                    if until <= now_ms:
+                        self.recounted.add(window)
                     for marked in (self.beyond_sets, self.warned):
                         marked.discard(window)
+
+    def _starts(self, aggregate: str, begin: int, end: int) -> list[int]:
+        """Of the windows that a recount has counted while open, those that overlap a range."""
+        starts = (start for name, start in self.counted_open if name == aggregate and start < end)
+        return [start for start in starts if begin < self.rules.window(aggregate, start)[1]]
 
     def rebuild(self, rules: Rules, now_ms: int, too_old: Counter[str], rejected: Collection[str]) -> None:
         """All events count by these rules, but the ``rejected`` ones only in the closed windows of a recount."""
         self.rules, self.upgraded_ms, self.filtered_ms, self.added_ms = rules, -1, -1, {}
         self.counted.clear()
+        self.counted_open.clear()
         self.reread = {name: {*times} for name, times in self.times.items()}
         for names in (self.passed, self.marked, self.recounted, self.left_open, self.warned, self.earlier_envs):
             names.clear()
@@ -246,7 +262,7 @@ class Model:
         return any(name == user and (max(some), name) >= at_least for some, name in times)
 
     def may_be_partial(self, aggregate: str, start: int) -> bool:
-        return (
+        return (aggregate, start) in self.counted_open or (
             start <= max(self.added_ms.get(aggregate, -1), self.filtered_ms)
             and (aggregate, start) not in self.recounted
         )

@@ -274,9 +274,27 @@ class Owner:
         trust = ["--trust-timestamps"] * bool(names or lowers)
         may_refuse = self._deletions.is_doubted(EVIDENCE, first)
         if is_done := self._amend("recount", *arguments, *trust, may_refuse=may_refuse, is_advised=bool(names)):
-            self._model.recount(begin, end, self._stage.now_ms, names)
+            self._model.recount(begin, end, self._stage.now_ms, names, self._counted_open())
             self._model.may_follow_recount(self._model.events.keys() - known)
         return is_done
+
+    def _counted_open(self) -> list[str]:
+        """The aggregates whose open windows this step's recount has counted. After a deletion, its entry tells."""
+        entries = [entry for entry in self._desk.ask("journal") if entry.get("reason") == self._reason]
+        stated = {name for entry in entries for name, _, _ in entry.get("open", ())}
+        return [
+            name
+            for name in self._model.rules.aggregates
+            if name in stated or not self._deletions.is_doubted(EVIDENCE, self._desk.closed_until(name))
+        ]
+
+    def _follow_settling(self, known: int) -> None:
+        """`close` recounts the windows that were open at a recount. The journal had ``known`` entries before."""
+        for entry in self._desk.ask("journal")[known:]:
+            for name, begin, end in entry["spans"] if entry["kind"] == "recount" else ():
+                if not any(of == name and begin <= start < end for of, start in self._model.counted_open):
+                    raise Fault("close recounts windows that need no settling", entry["spans"])
+                self._model.recount(begin, end, self._stage.now_ms, [name])
 
     def backfill(self) -> None:
         """An old day is sent again and recounted, and then its rejects are replayed."""
@@ -299,7 +317,10 @@ class Owner:
                 self._catch_up()
             self._part += 1
             may_refuse = needs_view or any(begin <= start < end for _, start in self._model.warned)
-            if self._amend("close", *arguments, "--name", self._reason, *accepted, may_refuse=may_refuse):
+            known = len(self._desk.ask("journal"))
+            is_closed = self._amend("close", *arguments, "--name", self._reason, *accepted, may_refuse=may_refuse)
+            self._follow_settling(known)
+            if is_closed:
                 self._questions.note_period(self._reason, begin, end)
 
     def _catch_up(self) -> None:
@@ -313,13 +334,14 @@ class Owner:
         self._stage.settle()
         refusal = self._desk.run("close", *arguments, "--name", "trial", "--dry-run").err
         codes, model = re.findall(r"--accept (\w+)", refusal), self._model
+        was_open = any(begin <= start < end for _, start in model.counted_open)
         causes = {
             "beyond_horizon": any(begin <= model.events[name]["ts"] for name in model.were_too_old),
-            "partial": max(model.filtered_ms, *model.added_ms.values(), -1) >= begin - 2 * HOUR,
+            "partial": was_open or max(model.filtered_ms, *model.added_ms.values(), -1) >= begin - 2 * HOUR,
             "lower_bound": any(begin <= start < end for _, start in model.beyond_sets),
             "overlap": False,  # its periods are whole months, and its zone never changes
             "mixed_rules": model.upgraded_ms >= begin - 2 * HOUR,
-            "left_open": any(begin <= start < end for _, start in model.left_open),
+            "left_open": was_open or any(begin <= start < end for _, start in model.left_open),
             "unsettled": any(begin <= start < end for _, start in model.amended),
             "other_windows": any(not begin <= start < end for _, start in model.warned),
             "copies": bool(model.warned),

@@ -54,6 +54,8 @@ class Questions:
         answer = self._desk.ask("query", aggregate, "--all", *["--open"] * has_running)
         self._desk.answers.append(answer["rows"])
         rows = [row for row in answer["rows"] if not (has_running and row.get("open"))]
+        if not has_running:
+            rows = [row for row in rows if not self._is_early(aggregate, row)]
         before = ms_of(answer["incomplete_before"]) if "incomplete_before" in answer else 0
         last_marked = self._model.rules.window(aggregate, before - 1)[0]
         if (before and not (self._desk.is_view_new and self._deletions.is_doubted(OUTPUTS, last_marked))) or any(
@@ -65,6 +67,12 @@ class Questions:
             window = self._model.rules.window(aggregate, self._desk.stage.now_ms)
             self._judge_rows("wrong running total", aggregate, so_far, *window, before)
         return rows, self._judge_rows("wrong row", aggregate, rows, 0, self._desk.closed_until(aggregate), before)
+
+    def _is_early(self, aggregate: str, row: Row) -> bool:
+        """Whether a recount has given a key its partial row in a window that is still open."""
+        start = ms_of(row["start"])
+        is_open = start >= self._desk.closed_until(aggregate)
+        return is_open and bool(row.get("partial")) and (aggregate, start) in self._model.counted_open
 
     def _judge_rows(
         self, kind: str, aggregate: str, rows: list[Row], begin: int, end: int, marked_before: int = 0
@@ -80,7 +88,8 @@ class Questions:
             by_customer = defaultdict(list)
             for (_, (who,)), events in self._model.cells("daily", 0, self._desk.closed_until("daily")).items():
                 by_customer[who] += events
-            rows = self._desk.ask("query", "daily", "--group-by", "who")["rows"]
+            closed = ("--to", iso(self._desk.closed_until("daily")))
+            rows = self._desk.ask("query", "daily", "--group-by", "who", *closed)["rows"]
             found = {row["key"]["who"]: [figure_of(row, figure) for figure in _SUMS] for row in rows}
             expected = {who: [FIGURES[figure](events) for figure in _SUMS] for who, events in by_customer.items()}
             if found != expected:

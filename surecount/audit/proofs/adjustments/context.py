@@ -144,7 +144,7 @@ class Context:
         return entry.at >= scope.outputs_ms + DAY_MS // 2
 
     def may_lack_outputs(self, window: Window) -> bool:
-        """Whether Kafka may have deleted outputs of a window. A void adjusts an open one long before its result."""
+        """Whether Kafka may have deleted outputs of a window. An entry adjusts an open one long before its result."""
         _, _, start, end, _ = window
         return end <= self.reach.outputs or bisect_left(self._voided, start) < bisect_left(self._voided, end)
 
@@ -152,7 +152,7 @@ class Context:
     def _voided(self) -> list[int]:
         topic = self.pipeline.topics.corrections
         lows = {at: low for at, (low, _) in self.outputs.items() if at[0] == topic and at not in self.skipped}
-        return sorted(voided_times(self.journal.voids, lows))
+        return sorted(voided_times(self.journal.own, lows))
 
     def recount_of(self, aggregate: str, start: int) -> Recount | None:
         """The newest recount of a window."""

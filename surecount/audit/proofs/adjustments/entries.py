@@ -103,9 +103,15 @@ class Adjustments:
             return "it is before the entry's cut, or its as_of is not that cut"
         if isinstance(entry, Void):
             return None
+        total, fields = adjustment.total, self._context.fields.get((entry.id, *window[:2]), {})
+        if entry.was_open(window[0], window[2]):
+            if not adjustment.is_open or window[2] not in entry.open_starts:
+                return "its window was open, but it or its entry does not say so"
+            if total is not None and (not total.is_partial or total.has != {*fields}):
+                return "the total of an open window needs all measures, and the mark `partial`"
+            return None
         if not any(span.has(window[0], window[2]) for span in entry.spans) or window[3] > entry.cut.closed_until:
             return "the recount has not counted its window, or that was still open"
-        total, fields = adjustment.total, self._context.fields.get((entry.id, *window[:2]), {})
         if total is None or total.is_marked or adjustment.is_open or total.has != {*fields}:
             return "it needs a total with all measures, and no mark"
         return None

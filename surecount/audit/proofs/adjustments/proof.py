@@ -239,7 +239,9 @@ class _Prover:
             last = max((one.adjustment for one in outputs if one.adjustment), key=lambda one: one.number)
             if context.proven < last.number <= len(self._journal.entries):
                 fix = "run `surecount recount` for these windows" if last.total else "run `surecount void --settle`"
-                if context.may_lack_outputs(window) or window[2] <= context.reach.input:
+                if (recount := context.recount_of(window[0], window[2])) and recount.was_open(window[0], window[2]):
+                    fix = "`surecount close` settles it, and so does another `surecount recount`"
+                elif context.may_lack_outputs(window) or window[2] <= context.reach.input:
                     fix = "`surecount void --settle` settles it, unless Kafka has deleted its records"
                 why = f"the {listed(whole.answer.unsettled)} is unsettled; {fix}"
                 context.found.doubt(last.entry, why, [window[2]], windows=1)
@@ -250,7 +252,9 @@ class _Prover:
         for recount in self._journal.recounts:
             if context.is_due(recount) and recount.id not in context.found.wrong:
                 _, _, last = context.found.unproven.get((recount.id, DELETED), (0, NEVER, NEVER))
-                spans = [one._replace(begin=max(one.begin, last + 1)) for one in context.spans[recount.id]]
+                # An open window gets its result later, so the recount has replaced nothing there.
+                closed = [one for one in context.spans[recount.id] if not recount.was_open(one.aggregate, one.begin)]
+                spans = [one._replace(begin=max(one.begin, last + 1)) for one in closed]
                 if spans := [one for one in spans if one.begin < one.end]:
                     found.append(PutRight(recount.id, recount.cut, tuple(spans)))
         return found

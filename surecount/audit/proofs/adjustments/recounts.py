@@ -7,7 +7,9 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import closing
 from dataclasses import replace
+from functools import partial
 from itertools import compress
+from typing import Literal
 
 import numpy as np
 from confluent_kafka import Message
@@ -66,7 +68,10 @@ class Recounting:
         self._void_ids = earlier.void_ids.keys()
         self._void_origins = self._sorted([*map(self._numbers.of, earlier.void_origins)])
         self._taken = self._sorted([self._numbers.of(one.origin) for void in earlier.voids for one in void.taken])
-        self._counts = [WindowCount(plan, self._add_tally) for plan in self._truth.plans]
+        self._counts = [WindowCount(plan, partial(self._add_tally, "counted")) for plan in self._truth.plans]
+        self._open = within([span for span in context.spans[entry.id] if entry.was_open(span.aggregate, span.begin)])
+        self._held: dict[int, WindowCount] = {}
+        """What the job has counted in open windows, by the id of the plan: each version has its own."""
         self._unrelated: Sequence[Ranges] = ()
         self._of_job: defaultdict[str, list[Side]] = defaultdict(list)
         self._of_recount: defaultdict[str, list[Side]] = defaultdict(list)
@@ -75,9 +80,9 @@ class Recounting:
     def _sorted(origins: list[int]) -> Origins:
         return np.sort(np.array(origins, np.uint64))
 
-    def _add_tally(self, window: Window, tally: Tally) -> None:
+    def _add_tally(self, role: Literal["counted", "held"], window: Window, tally: Tally) -> None:
         self._context.log.on_batch()
-        add_tally(self._context.sheets, window, ("counted", self._entry.number), tally)
+        add_tally(self._context.sheets, window, (role, self._entry.number), tally)
 
     def run(self) -> None:
         """Add the tallies of its windows to the sheets, and its moves to the books."""
@@ -99,7 +104,7 @@ class Recounting:
                 self._with_ids({**ranges, **tail}, judged)
         else:
             self._without_ingest(ranges)
-        for count in self._counts:
+        for count in (*self._counts, *self._held.values()):
             count.flush()
 
     def _read_once(self, ranges: Ranges, judged: JudgedFile) -> tuple[Origins, Origins]:
@@ -290,6 +295,9 @@ class Recounting:
                 causes, [moves.UNKNOWN, moves.DUPLICATE, moves.REJECTED, moves.ELSEWHERE], moves.FILTERED
             )
             self._of_job[plan.name].append(Side.of(batch.origins, batch.numbers(plan, self._scope), accounts))
+            if self._entry.open and batch.numbers(plan, self._open).any():
+                held = self._held.setdefault(id(plan), WindowCount(plan, partial(self._add_tally, "held")))
+                held.add(batch.rows(plan, self._open, np.ones(len(batch.origins), bool)))
 
     def _note_returned(self, batch: Batch) -> None:
         """A replayed reject of the job has its origin in the clean topic. The recount takes the raw record instead."""

@@ -13,8 +13,11 @@ from surecount.audit.scratch.by_key import ByKey
 KEPT = 200_000
 """The number of tallies, outputs and distinct values in memory."""
 
-Role = tuple[Literal["counted", "taken", "rest"], int]
-"""Which records a tally has, with the number of an entry: those of a recount, those that a void took, or left."""
+Role = tuple[Literal["counted", "held", "taken", "rest"], int]
+"""Which records a tally has, with the number of an entry.
+
+They are those of a recount, those that the job held in an open window at its cut, or those that a void took, or left.
+"""
 
 
 @dataclass(slots=True)
