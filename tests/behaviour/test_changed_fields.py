@@ -178,7 +178,8 @@ def test_the_audit_stays_green_and_a_recount_closes_the_month(simulate, name, id
     assert gateway.cluster.settle()
     gateway.check_audits()
 
-    refusal = gateway.refusal(*CLOSE, "--accept", "open_rejects")
+    # A dry run removes no mark, also where the replay has made the numbers right.
+    refusal = gateway.refusal(*CLOSE, "--accept", "open_rejects", "--dry-run")
     assert "`surecount recount PIPELINE" in refusal and "rebuild" not in refusal
     gateway.command(*RECOUNT)
     gateway.check_audits()

@@ -14,6 +14,9 @@ from surecount.engine.fields.times import to_rfc3339
 from surecount.history.journal.entries import Cut, Void
 from surecount.history.journal.log import Journal
 from surecount.history.journal.writing import append
+from surecount.model import config
+from surecount.operate.amend.recount import Options, recount
+from surecount.operate.lifecycle.clusters import find_cluster
 
 _WINDOW_MS = 10_000
 
@@ -30,11 +33,13 @@ def retention_set(scene: Scene) -> Iterator[None]:
 
 @contextmanager
 def recounted_early(scene: Scene) -> Iterator[None]:
-    """A recount's range ends in the future, and nobody recounts the rest."""
+    """A recount leaves open windows out, as that of a rebuild does, and nobody recounts them."""
     now_ms = time.time_ns() // 1_000_000 // _WINDOW_MS * _WINDOW_MS
     begin, end = to_rfc3339(now_ms - 60 * _WINDOW_MS), to_rfc3339(now_ms + 6 * _WINDOW_MS)
     command = [sys.executable, "-m", "surecount.cli.main", "recount", str(scene.file("amended")), "--from", begin]
     command += ["--to", end, "--reason", "a drill", "--yes", "--dir", str(scene.stack.directory)]
-    subprocess.run(command, check=True, capture_output=True)
+    flink, environment = find_cluster(scene.stack.directory, None)
+    file = scene.file("amended")
+    recount(config.load(file), file, flink, environment, Options(begin, end, "a drill", is_rebuilding=True))
     yield
     subprocess.run(command, check=True, capture_output=True)
