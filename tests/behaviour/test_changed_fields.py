@@ -133,7 +133,7 @@ class Gateway(Owner):
     def change(self, rules: Rules) -> None:
         self.write(rules)
         self.world.advance(60_000)
-        self.command("upgrade", "--yes")
+        self.command("upgrade", "--yes", "--accept", "fails_trial")  # some rules reject what the earlier ones count
 
     def send(self, amount: int, at: str = "", **fields: object) -> str:
         others: dict[str, Any] = {"units": 2, "seats": 5, "label": "abc"} | fields

@@ -44,7 +44,7 @@ HOURLY = '\n[[aggregate]]\nname = "hourly"\nkey = ["customer"]\nwindow = "1 h"\n
 def defaults_of_0_5() -> Iterator[None]:
     """Let commands and jobs read a pipeline file as that release did, which is how its stored runs are read."""
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(loading, "parse", partial(loading.parse, stored=True))
+        patch.setattr(loading, "_from_file", partial(loading._validate, stored=True))
         yield
 
 
