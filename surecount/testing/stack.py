@@ -13,6 +13,7 @@ from typing import Any
 import numpy as np
 from confluent_kafka import KafkaError, Message
 
+from surecount import pipelines
 from surecount._util.wording import plural
 from surecount.audit.books.report import Report
 from surecount.audit.run import audit
@@ -44,16 +45,16 @@ class LocalStack:
     def __init__(self, stack: Stack) -> None:
         self.stack = stack
 
-    def run(self, pipeline: str | Path, records: Iterable[Record]) -> Outcome:
-        """Run records through the jobs of a pipeline file, and return their output.
+    def run(self, pipeline: pipelines.Pipeline | str | Path, records: Iterable[Record]) -> Outcome:
+        """Run records through the jobs of a pipeline or its file, and return their output.
 
         Each call has its own topics, with one partition each. The jobs are bounded, so all windows close at the end.
         Results are sorted by key. Raise SurecountError if a job fails or if the books do not balance, and for a
         pipeline that reads Kafka's topic or partition, since these differ here.
         """
-        sent, given = list(records), Path(pipeline)
+        sent = list(records)
         # Before the file is copied: this imports the module of the decode function from its own folder.
-        loaded = config.load(given)
+        loaded, given = config.resolve(pipeline)
         check_decode(given, loaded)
         if any(field.place.kind in ("topic", "partition") for field in loaded.spec().used):
             raise SurecountError(
@@ -61,7 +62,7 @@ class LocalStack:
                 "test this pipeline with surecount.testing.run",
             )
         with tempfile.TemporaryDirectory(prefix="surecount-testing-") as folder:
-            file = _write(given, Path(folder), self.stack.bootstrap_servers)
+            file = _write(loaded, given, Path(folder), self.stack.bootstrap_servers)
             return self._run(config.load(file), file, [*map(writer(loaded), sent)])
 
     def _run(self, pipeline: Pipeline, file: Path, sent: Sequence[Record]) -> Outcome:
@@ -128,22 +129,25 @@ def started(folder: Path) -> Iterator[LocalStack]:
         stack.down(purge=True)
 
 
-def _write(file: Path, folder: Path, servers: str) -> Path:
-    """Write the pipeline to ``folder`` with new names and these brokers, and link the module of its decode function."""
-    data = config.load(file).model_dump(mode="json", exclude_none=True)
+def _write(pipeline: Pipeline, file: Path, folder: Path, servers: str) -> Path:
+    """Write the pipeline to ``folder`` with new names and these brokers, and link the user's files.
+
+    These are found from ``file``, in which the pipeline is written.
+    """
+    data = pipeline.model_dump(mode="json", exclude_none=True)
     data["name"] = name = f"{data['name'][:40]}-{next(_numbers)}"
     data.pop("generation", None)  # nothing came before it under this name
     data["kafka"] = {"bootstrap_servers": servers}
     source = data["source"]
     if source.pop("topic_pattern", None):  # it might match the topics of other calls
-        source["topics"] = [config.load(file).first_topic]
+        source["topics"] = [pipeline.first_topic]
     source["topics"] = [f"{name}.{topic}" for topic in source["topics"]]
     for pathway in source["pathway"]:
         pathway["topics"] = [f"{name}.{topic}" for topic in pathway["topics"]]
         for setting in ("bootstrap_servers", "properties", "security"):
             pathway.pop(setting, None)
-    data["topics"] = {"duplicates": f"{name}.duplicates"} if config.load(file).has_ingest else {}
-    for relative, path in users_files(file, config.load(file)).items():
+    data["topics"] = {"duplicates": f"{name}.duplicates"} if pipeline.has_ingest else {}
+    for relative, path in users_files(file, pipeline).items():
         (folder / relative).parent.mkdir(parents=True, exist_ok=True)
         (folder / relative).symlink_to(path)  # a copy would be a second module with the same name
     written = folder / f"{name}.json"
