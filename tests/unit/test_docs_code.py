@@ -24,6 +24,8 @@ window = "1 min"
 """
 
 _BLOCK = re.compile(r"^```python.*?\n(.*?)^```$", re.MULTILINE | re.DOTALL)
+_TABLE = re.compile(r'^```\w+ title="([\w-]+\.csv)"\n(.*?)^```$', re.MULTILINE | re.DOTALL)
+"""A data file that the code of its page may read."""
 CODE = {
     f"{page.relative_to(PROJECT)}:{number}": code
     for page in sorted(
@@ -38,8 +40,11 @@ CODE = {
 def test_code_of_the_docs_runs(name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """If the code contains tests, they run with ``surecount.testing.run`` instead of a stack."""
     (tmp_path / "shop.toml").write_text(SHOP, encoding="utf-8")
+    page = (PROJECT / name.partition(":")[0]).read_text(encoding="utf-8")
+    for title, table in _TABLE.findall(page):
+        (tmp_path / title).write_text(table, encoding="utf-8")
     monkeypatch.chdir(tmp_path)
-    defined: dict[str, object] = {}
+    defined: dict[str, object] = {"__file__": str(tmp_path / "code.py")}
     exec(compile(CODE[name], name, "exec"), defined)
     for function in (value for key, value in defined.items() if key.startswith("test_") and callable(value)):
         function(SimpleNamespace(run=testing.run))
