@@ -87,9 +87,9 @@ def test_the_copy_that_has_counted_wins_a_recount_although_others_are_older(mete
     send(run, "d", 2_000, timestamp=NOON)
     meter.upgrade('["live"]', '["live", "eu"]')
 
-    assert [one["sum"] for one in meter.ask(*RECOUNT)["differences"]] == [{"amount": 2_000}]
+    assert [one["sum"] for one in meter.ask(*RECOUNT, "--aggregate", "daily")["differences"]] == [{"amount": 2_000}]
     assert {amount for amount, account in accounts(run).items() if account == "correction"} == {1, 20, 100, 2_000}
-    replay = meter.ask(*TOO_OLD, expect=1)  # the month is open, so the recount has put d only into its day
+    replay = meter.ask(*TOO_OLD, expect=1)  # the recount has put d only into its day
     assert (replay["replayed"], replay["withheld"]) == ([], 2)
     assert meter.ask("audit")["balanced"]
 

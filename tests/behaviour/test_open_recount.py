@@ -6,6 +6,7 @@ import json
 import sys
 from collections.abc import Callable
 from dataclasses import replace
+from random import Random
 from typing import Any
 
 import pytest
@@ -13,9 +14,12 @@ import pytest
 from surecount.history.journal.reading import read_journal
 from surecount.history.outputs.totals import Total
 from surecount.operate.amend import job_state, recount_differences
-from tests.simulation.histories.rules import ms_of
+from tests.simulation.histories import running
+from tests.simulation.histories.plan import Plan, Step
+from tests.simulation.histories.rules import Rules, ms_of
 from tests.simulation.meter import JANUARY
 from tests.simulation.pipelines import Simulated
+from tests.support.examples import full_suite_only
 
 PIPELINE = """
 [source]
@@ -268,3 +272,24 @@ def test_the_audit_finds_a_wrong_adjustment_while_the_window_is_open(simulate, p
         plant(patch)
         meter.recount()
     assert finding in meter.command("audit", expect=1)
+
+
+@full_suite_only
+@pytest.mark.parametrize(
+    ("seed", "rules"),
+    [
+        (1, Rules(is_inline=True, has_running=True)),
+        (2, Rules(remembers=True, zone="Europe/Berlin")),
+        (3, Rules(has_ids=False, has_running=True)),
+    ],
+)
+def test_a_month_with_several_changes_and_recounts_equals_the_model(seed, rules):
+    random = Random(seed)
+    kinds = ("upgrade", "recount", "query", "void", "upgrade", "upgrade", "late", "recount", "query", "follow", "audit")
+    in_the_month = [Step(kind, random.randrange(1000)) for kind in kinds]
+    after_it = [
+        Step(kind, random.randrange(1000)) for kind in ("query", "explain", "close", "periods", "follow", "audit")
+    ]
+    steps = (Step("days", seed, days=9), *in_the_month, Step("days", seed, days=33), *after_it)
+    outcome = running.simulate(Plan(seed, rules, steps))
+    assert not outcome.fault, outcome

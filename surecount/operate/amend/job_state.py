@@ -38,6 +38,10 @@ from surecount.operate.amend.totals import Cell, in_spans
 _EVENTS_AT_ONCE = 200_000
 
 
+class UnlistedError(SurecountError):
+    """The list of dropped records lacks a record of an open window."""
+
+
 class JobState:
     """The open windows ``spans`` of the aggregate job."""
 
@@ -50,7 +54,7 @@ class JobState:
         self._collector = Collector(Topics(pipeline), self._judges, (), None)
 
     def rows(self, cut: Cut, begins: Offsets, scope: Scope | None) -> Iterator[Row]:
-        """Parts of each cell's total at a cut, in no order. Raises SurecountError.
+        """Parts of each cell's total at a cut, in no order. Raises UnlistedError and SurecountError.
 
         ``begins`` and ``scope`` are those of the recount: earlier records are in none of its windows.
         """
@@ -87,11 +91,8 @@ class JobState:
         """The records that inline deduplication has not dropped."""
         codes = fates.of(at, [*map(offset_of, records)])
         if any(self._counted(at, [*compress(records, codes == UNKNOWN)])):
-            raise SurecountError(
-                f"{self._pipeline.dropped_topic} no longer tells which records of {named(at)} are in open windows",
-                "recount these windows when they have closed; for the earlier ones, choose an earlier --to",
-                exit_code=1,
-            )
+            topic = self._pipeline.dropped_topic
+            raise UnlistedError(f"{topic} no longer tells which records of {named(at)} the job has counted")
         return [*compress(records, codes == KEPT)]
 
     def _counted(self, at: TopicPartition, records: list[Message]) -> Iterator[Event]:

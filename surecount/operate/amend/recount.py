@@ -47,7 +47,7 @@ from surecount.operate.amend import (
     recount_rejects,
 )
 from surecount.operate.amend.adjustments import Adjustments
-from surecount.operate.amend.job_state import JobState
+from surecount.operate.amend.job_state import JobState, UnlistedError
 from surecount.operate.amend.recount_differences import Comparison, OpenWindows, Row, compare
 from surecount.operate.amend.recount_input import Input, without_needless
 from surecount.operate.amend.recount_plan import Plan
@@ -199,6 +199,13 @@ class _Attempt:
         self._to.note(text)
 
     def run(self) -> Recounted:
+        try:
+            return self._run(takes_open=not self._options.is_rebuilding)
+        except UnlistedError as error:
+            self._note(f"counting again, without the open windows: {error.message}")
+            return self._run(takes_open=False)
+
+    def _run(self, *, takes_open: bool) -> Recounted:
         pipeline, options = self._pipeline, self._options
         asked = ranges(pipeline, options.since, options.until, options.aggregates, options.zone)
         self._to.step("waiting for a checkpoint")
@@ -207,9 +214,7 @@ class _Attempt:
             timeout_s=options.timeout_s, on_note=self._to.note, on_wait=self._to.step,
         )  # fmt: skip
         self._to.step("looking for the input")
-        plan = recount_plan.plan(
-            pipeline, asked, cut, self._runs, self._journal, self._history, takes_open=not options.is_rebuilding
-        )
+        plan = recount_plan.plan(pipeline, asked, cut, self._runs, self._journal, self._history, takes_open=takes_open)
         if plan.input is not None:
             past = self._history.get("aggregate", NO_PAST)
             plan = replace(plan, input=without_needless(plan.input, pipeline, self._limits, plan.spans, past))
