@@ -377,6 +377,9 @@ class Source(TypedDict, total=False):
     """The fields that `transform` gets as columns. A string names a field that holds text."""
     files: Array[str]
     """Data files that your functions read, such as `rates.csv` or `lookups/*.json`. They travel with the job's code."""
+    requirements: str | None
+    """A file of pip, beside the pipeline file, that pins the packages of your functions. The TaskManagers install them
+    for the job, and commands need the same versions. These are rules, like your code."""
     lenient: bool
     """Whether to take any spelling that means exactly one value of a field's type, such as `"40"` or `40.0` for 40."""
     event_time: EventTimeField | Literal["kafka"]

@@ -63,11 +63,25 @@ def add_code(j_environment: Any, file: Path, pipeline: Pipeline) -> None:
     atexit.register(shutil.rmtree, folder, ignore_errors=True)
     package_for(folder, file, pipeline)
     _python_side(j_environment).add_python_file(str(folder))
+    if pipeline.source.requirements is not None:
+        _add_requirements(j_environment, folder / pipeline.source.requirements)
     # On the mini-cluster, Flink calls `python`. In a virtual environment that is not activated, that lacks PyFlink.
     settings, on_path = _settings(j_environment), Path(shutil.which("python") or "")
     is_unset = not settings.contains_key("python.executable")
     if is_local_deployment(j_environment.getConfiguration()) and is_unset and on_path.parent != _PYTHON.parent:
         settings.set_string("python.executable", str(_PYTHON))
+
+
+def _add_requirements(j_environment: Any, file: Path) -> None:
+    """Let PyFlink install the packages in a file. Raises SurecountError if the job has other ones already."""
+    earlier = _settings(j_environment).get_string("python.requirements", "").partition("#")[0]
+    if not earlier:
+        _python_side(j_environment).set_python_requirements(str(file))
+    elif not Path(earlier).is_file() or Path(earlier).read_bytes() != file.read_bytes():
+        raise SurecountError(
+            f"the job has the requirements of {earlier}, and PyFlink takes only one such file",
+            "name the same file in source.requirements",
+        )
 
 
 def check_settings(j_environment: Any) -> None:

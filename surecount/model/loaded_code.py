@@ -95,7 +95,7 @@ def reload_changed() -> None:
 
 def _wanted_by(source: Source) -> _Wanted:
     modules = (function.partition(":")[0] for function in source.functions.values())
-    return _Wanted(tuple(modules), tuple(source.files))
+    return _Wanted(tuple(modules), source.data_patterns)
 
 
 def _loaded_for(source: Source) -> _Loaded:

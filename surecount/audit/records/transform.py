@@ -125,7 +125,7 @@ class Transformer:
         )
         column, is_valid = event_times.read_all(written.values, np.full(len(written.values), _UNSTAMPED))
         needs_reference = (records.doubtful | ~(is_valid | written.empty)).tolist()
-        times = np.where(is_valid, column, None).tolist()
+        times = pa.array(column, mask=~is_valid).to_pylist()
         return [self._time(slot, records, number) if needs_reference[number] else times[number] for number in numbers]
 
     def _time(self, slot: Slot, records: Records, number: int) -> int | None:

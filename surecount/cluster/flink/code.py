@@ -67,7 +67,7 @@ def kept_files(pipeline_file: Path, pipeline: Pipeline) -> dict[str, Path]:
 def _data_files(pipeline_file: Path, pipeline: Pipeline) -> dict[str, Path]:
     folder, source = pipeline_file.resolve().parent, pipeline.source
     try:
-        files = user_modules.data_files(folder, map(_module, source.functions.values()), source.files)
+        files = user_modules.data_files(folder, map(_module, source.functions.values()), source.data_patterns)
     except (FileNotFoundError, ValueError) as error:
         raise SurecountError(
             f"{pipeline_file}: source.files: no file matches {error}", f"write paths relative to {folder}"
@@ -204,6 +204,10 @@ def check_decode(pipeline_file: Path, pipeline: Pipeline) -> None:
     function. Raises SurecountError if one cannot be imported, or if the schema file does not compile.
     """
     _check_schema(pipeline_file, pipeline.source.schemas)
+    if pipeline.source.requirements is not None:
+        from surecount.cluster.flink import requirements  # slow, and few pipelines need it
+
+        requirements.check(pipeline_file.resolve().parent / pipeline.source.requirements)
     _data_files(pipeline_file, pipeline)
     loaded_code.take_up(pipeline_file.resolve().parent, pipeline.source)
     for name, path in pipeline.source.functions.items():

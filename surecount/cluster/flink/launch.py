@@ -292,9 +292,11 @@ def _program(pipeline: Pipeline, job: Job, run: Run, folder: Path, resets: Colle
     entry = folder / f"surecount_{job.kind}.py"
     entry.unlink(missing_ok=True)
     entry.symlink_to(program(code, job.kind))
+    requirements = None if job.is_relay else pipeline.source.requirements
     return [
         "--python", str(entry),
         "--pyFiles", str(code),
+        *(["--pyRequirements", str(code / requirements)] if requirements else []),
         *arguments_of(pipeline, run, folder, resets),
         "--name", job.name,
         *(["--pathway", job.pathway.name] if job.pathway else []),

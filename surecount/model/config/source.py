@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import glob
 from typing import Annotated, Any, Literal, Self
 
 from pydantic import Field, ValidationInfo, model_validator
@@ -57,7 +58,7 @@ class Source(Model):
 
     dumped_if_set = (
         *("lenient", "where", "topic_pattern", "registry", *_OF_SCHEMA_FILES, "transform", "fields", "files"),
-        *("remember", "deduplicate"),
+        *("remember", "deduplicate", "requirements"),
     )
 
     topics: list[TopicName] = Field(default_factory=list)
@@ -87,6 +88,9 @@ class Source(Model):
     """The fields that `transform` gets as columns. A string names a field that holds text."""
     files: list[RelativePath] = Field(default_factory=list)
     """Data files that your functions read, such as `rates.csv` or `lookups/*.json`. They travel with the job's code."""
+    requirements: RelativePath | None = None
+    """A file of pip, beside the pipeline file, that pins the packages of your functions. The TaskManagers install them
+    for the job, and commands need the same versions. These are rules, like your code."""
     lenient: bool = False
     """Whether to take any spelling that means exactly one value of a field's type, such as `"40"` or `40.0` for 40."""
     event_time: EventTimeField | Literal["kafka"] = "kafka"
@@ -219,6 +223,19 @@ class Source(Model):
         if self.transform is not None and not inputs(self.fields, "fields"):
             raise ValueError('list what the transform reads in source.fields, such as fields = ["ad_id"]')
         return self
+
+    @model_validator(mode="after")
+    def _requirements_have_functions(self) -> Self:
+        if self.requirements is not None and not self.functions:
+            raise ValueError("requirements lists the packages of decode and transform, but there is neither")
+        if "#" in (self.requirements or ""):  # PyFlink would take the rest for a folder
+            raise ValueError("requirements: the path must have no #")
+        return self
+
+    @property
+    def data_patterns(self) -> tuple[str, ...]:
+        """Glob patterns of the files that travel with the code, and are part of its digest."""
+        return (*self.files, glob.escape(self.requirements)) if self.requirements else tuple(self.files)
 
     @property
     def functions(self) -> dict[str, str]:

@@ -159,6 +159,7 @@ HARMLESS = {
 
 NOT_SIMULATED = {
     "Source.topic_pattern Source.pathway Pathway.*": "the simulation has no patterns and no relays",
+    "Source.requirements": "simulated workers install nothing; the file is a rule as those of `code.file` are",
     "Source.registry Source.schema_message Source.schema_text Source.schema_imports": "all records are JSON",
 }
 """Patterns of settings that decide numbers, and that no history changes."""
