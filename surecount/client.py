@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from surecount.operate.amend.close import Closed
     from surecount.operate.amend.recount import Recounted
     from surecount.operate.amend.void import Voided
+    from surecount.operate.deploy.plan import Deployed
     from surecount.operate.doctor.health import JobHealth
     from surecount.operate.lifecycle.control import Control
     from surecount.operate.lifecycle.life import Submitted
@@ -94,6 +95,28 @@ class Client:
         for warning in security.check(self._written):
             self._on_note(warning)
 
+    def deploy(
+        self,
+        *,
+        since: str | datetime | None = None,
+        reason: str | None = None,
+        parallelism: int | None = None,
+        dry_run: bool = False,
+    ) -> Deployed:
+        """Make the jobs and the numbers follow the pipeline. It does not ask.
+
+        It restates the unbilled time, or from ``since``; ``"now"`` restates nothing. The outcome says whether it has
+        ``changed`` anything, and has ``to_dict()`` with all that ``surecount deploy --json`` prints.
+        """
+        from surecount.operate.deploy.observer import DeployObserver
+        from surecount.operate.deploy.run import DeployOptions, deploy
+        from surecount.operate.lifecycle.clusters import find_cluster
+
+        _check_parallelism(parallelism)
+        options = DeployOptions(reason, _optional_text(since), parallelism, dry_run)
+        flink, environment = find_cluster(self._directory, self._flink)
+        return deploy(self._pipeline, self._file, flink, environment, options, DeployObserver(self._on_note))
+
     def submit(
         self, *, parallelism: int = 1, bounded: bool = False, job: str | None = None, accept: Collection[str] = ()
     ) -> list[Submitted]:
@@ -145,7 +168,7 @@ class Client:
         if dry_run:
             control.try_rules([plan.job for plan in plans if plan.changes], accept)
         else:
-            control.upgrade(plans, within_s=default_within_s(self._pipeline), parallelism=parallelism, accepted=accept)
+            control.upgrade(plans, within_s=default_within_s(self._opened), parallelism=parallelism, accepted=accept)
         return plans
 
     def status(self, *, accept: Collection[str] = ()) -> Status:
@@ -362,7 +385,7 @@ class Client:
         from surecount.operate.lifecycle.clusters import with_zones
         from surecount.operate.lifecycle.query_notes import about_question, job_states, warnings
 
-        pipeline = places.located(self._pipeline, self._file)
+        pipeline = places.located(self._opened, self._file)
         pipeline = with_zones(pipeline, places.find(self._directory, self._file), self._flink)
         answers = Answers(pipeline) if limit else Answers(pipeline, timeout_s=600)
         texts: dict[str, Any] = {
@@ -554,7 +577,7 @@ class Client:
         from surecount.feed.send.send import Options, send
 
         options = Options(Path(file), topic=topic, key=key, partitions=partitions, resume=resume, again=again)
-        summary = send(self._pipeline, options)
+        summary = send(self._opened, options)
         if summary.stopped_by is not None:  # the last transaction has ended, so the signal may now take effect
             signal.raise_signal(summary.stopped_by)
         return summary
@@ -602,13 +625,19 @@ class Client:
         voiding = Voiding(pipeline, flink, history(pipeline, flink), timeout_s, dry_run, self._on_note)
         return voiding.settle(wait_s) if asked is None else voiding.void(asked, wait_s)
 
-    @cached_property
+    @property
     def _pipeline(self) -> config.Pipeline:
-        """The pipeline, once it is known that its file names the jobs that it has."""
-        from surecount.operate.lifecycle.opening import check_mode
+        """The pipeline as the generation that its file describes now. Any deploy may switch to another."""
+        from surecount.history.generations import with_newest
 
-        check_mode(self._written, self._directory, self._flink)
-        return self._written
+        return with_newest(self._opened)
+
+    @cached_property
+    def _opened(self) -> config.Pipeline:
+        """The pipeline, once it is known that its file names the jobs that it has."""
+        from surecount.operate.lifecycle.opening import opened
+
+        return opened(self._written, self._directory, self._flink, needs_generation=False)
 
     def _reject_selection(
         self, reason: str | Collection[str], since: str | datetime | None, until: str | datetime | None
@@ -616,7 +645,7 @@ class Client:
         from surecount.feed.rejects.open_items import Selection
         from surecount.history.periods.bounds import optional_range
 
-        between = optional_range(self._pipeline, _optional_text(since), _optional_text(until), None)
+        between = optional_range(self._opened, _optional_text(since), _optional_text(until), None)
         return Selection.of(between, _names(reason))
 
     def _reject_items(

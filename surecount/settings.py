@@ -598,8 +598,8 @@ class PipelineSettings(TypedDict, total=False):
     name: Required[str]
     """Name of the pipeline. Its jobs, consumer groups, transactional ids and output topics begin with it."""
     generation: int
-    """Which state, outputs and view the file describes. Raise it, and run `surecount rebuild`, to count everything
-    again from the raw topics. From 2 on, jobs and output topics begin with `NAME.g2`, and so on."""
+    """Which state, outputs and view the file describes. Without it, the journal's newest holds, and `deploy` takes the
+    next when it must. An application needs it. From 2 on, jobs and output topics begin with `NAME.g2`."""
     kafka: Kafka
     """The cluster of the output topics, and of source topics unless a pathway names another."""
     source: Required[Source]

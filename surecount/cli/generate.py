@@ -51,7 +51,7 @@ def generate(
 
     A topic with records that it has not generated is refused, with exit code 1. The code for --accept is real_records.
     """
-    loaded = opening.load(pipeline)
+    loaded = opening.load(pipeline, needs_generation=False)
     if unknown := {*(accept or ())} - {REAL_RECORDS}:
         raise SurecountError(f"--accept {min(unknown)}: no such code", f"the only one is {REAL_RECORDS}")
     loaded = config.load(pipeline)

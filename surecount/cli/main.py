@@ -33,6 +33,7 @@ COMMANDS = {
     "test": ("test.test", "Run test cases without Flink and Kafka; exit 1 on a difference."),
     "send": ("send.send", "Send the records of a file or of standard input, each exactly once."),
     "spool": ("spool.app", "Accept events over HTTP, and send each once, also if Kafka is down."),
+    "deploy": ("deploy.deploy", "Make the jobs and the numbers follow the pipeline file."),
     "stop": ("life.stop", "Stop a pipeline's jobs, each with a savepoint."),
     "start": ("life.start", "Start stopped jobs, each from its newest savepoint or checkpoint."),
     "savepoint": ("life.savepoint", "Take a savepoint of each running job; the jobs keep running."),
@@ -56,7 +57,7 @@ COMMANDS = {
     "query": ("query.query", "Show counts and measures from the database of a view."),
     "void": ("void.void", "Take events out of the counts, and keep them in the books."),
     "explain": ("explain.explain", "List the records behind a number; exit 1 unless they add up to it."),
-    "recount": ("recount.recount", "Count closed windows again, and write the differences as adjustments."),
+    "recount": ("recount.recount", "Count windows again, and write the differences as adjustments."),
     "close": ("close.close", "Freeze a period, with its totals, a digest and the audit's verdict."),
     "periods": ("periods.app", "List, export and verify the statements of closed periods."),
     "demo": ("demo.demo", "Run an example: submit, generate, kill -9, audit."),
@@ -70,7 +71,7 @@ _GROUPS = {
     "Write a pipeline": ("new", "check", "test", "run", "size", "topics", "acls"),
     "Run a local stack": ("up", "down", "demo"),
     "Send records": ("send", "spool", "generate"),
-    "Run jobs": ("submit", "jobs", "stop", "start", "rescale", "upgrade"),
+    "Run jobs": ("deploy", "submit", "jobs", "stop", "start", "rescale", "upgrade"),
     "Read results": ("serve", "watch", "view", "query", "rejects"),
     "Answer for a number": ("explain", "recount", "void", "close", "periods", "journal"),
     "Check health": ("status", "doctor", "audit", "monitor", "chaos"),
@@ -78,7 +79,7 @@ _GROUPS = {
 }
 _LONG = {
     *("up", "run", "demo", "chaos", "submit", "stop", "start", "savepoint", "rescale", "upgrade", "backup", "recover"),
-    *("rebuild", "audit", "explain", "void", "recount", "close", "doctor"),
+    *("deploy", "rebuild", "audit", "explain", "void", "recount", "close", "doctor"),
 }
 """The commands that show a sign of life if their imports or their first requests take long."""
 

@@ -108,7 +108,7 @@ def _names(files: Sequence[Path]) -> list[str]:
     """Return the names of the pipelines. Raise SurecountError if two are the same: so would be their metrics."""
     known: dict[str, Path] = {}
     for file in files:
-        name = opening.load(file).name
+        name = opening.load(file, needs_generation=False).name
         if name in known:
             raise SurecountError(f"{known[name]} and {file} both describe pipeline {name!r}", "name each pipeline once")
         known[name] = file

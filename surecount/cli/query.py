@@ -95,7 +95,7 @@ def query(
         raise SurecountError("--all and --limit: two numbers of rows", "choose one")
     if adjustments and period is None:
         raise SurecountError("--adjustments needs --period", "`surecount periods list` has the names")
-    written = opening.load(pipeline, directory, flink)
+    written = opening.load(pipeline, directory, flink, needs_generation=False)
     loaded = with_zones(places.located(written, pipeline), places.find(directory, pipeline), flink)
     texts: dict[str, Any] = {
         "key": key or (), "since": since, "until": until, "group_by": group_by or (), "order": order,

@@ -65,7 +65,7 @@ def rebuild(
     if asks and (as_json or not sys.stdin.isatty()):
         raise SurecountError("--json cannot ask" if as_json else "there is no terminal to ask", _ADD_YES)
     cluster, environment = find_cluster(directory, flink)
-    terminal = _Terminal(Clocks.of(loaded), is_quiet=as_json, asks=asks)
+    terminal = RebuildTerminal(Clocks.of(loaded), is_quiet=as_json, asks=asks)
     try:
         done = switching.rebuild(loaded, pipeline, cluster, environment, options, terminal)
     except SurecountError:
@@ -77,13 +77,13 @@ def rebuild(
     if as_json:
         print_json(done.to_dict())
     else:
-        for line in _outcome(done):
+        for line in outcome_lines(done):
             out.print(line, soft_wrap=True)
     if dry_run and done.plan is not None:
         done.plan.check(options.accept)
 
 
-class _Terminal(Observer):
+class RebuildTerminal(Observer):
     """Shows steps on standard error, and plan and differences on standard output."""
 
     def __init__(self, clocks: Clocks, *, is_quiet: bool, asks: bool) -> None:
@@ -202,7 +202,8 @@ def _of_period(period: Restated, kept: Kept) -> Iterator[str]:
         yield f"  the adjustments of {name} stay incomplete, and get no new rows from this rebuild: {why}"
 
 
-def _outcome(done: Rebuilt) -> Iterator[str]:
+def outcome_lines(done: Rebuilt) -> Iterator[str]:
+    """Say what a rebuild has done."""
     if done.id is None:
         yield "dry run: nothing was started"
     elif done.is_new:

@@ -89,7 +89,7 @@ def recount(
     if as_json and not (yes or dry_run):
         raise SurecountError("--json cannot ask for confirmation", _ADD_YES)
     cluster, environment = find_cluster(directory, flink)
-    terminal = _Terminal(Clocks.of(loaded), is_quiet=as_json, asks=not yes)
+    terminal = RecountTerminal(Clocks.of(loaded), is_quiet=as_json, asks=not yes)
     try:
         found = recounting.recount(loaded, pipeline, cluster, environment, options, terminal)
     finally:
@@ -102,7 +102,7 @@ def recount(
         out.print("dry run: nothing was written" if dry_run else "nothing to change")
 
 
-class _Terminal(Observer):
+class RecountTerminal(Observer):
     """Shows steps on standard error, and plan and differences on standard output."""
 
     def __init__(self, clocks: Clocks, *, is_quiet: bool, asks: bool) -> None:

@@ -57,7 +57,7 @@ def send(
     Kafka keeps the position in the input, in the same transactions as the records. After a kill, run the command again
     with --resume. A file whose records the topic already has is refused under any name, with exit code 1.
     """
-    loaded = opening.load(pipeline)
+    loaded = opening.load(pipeline, needs_generation=False)
     give_up_ms = parsed_option("--give-up-after", parse_duration, give_up_after)
     options = sending.Options(
         file=None if file == _STDIN else file, pathway=pathway, topic=topic, key=key, id=send_id,

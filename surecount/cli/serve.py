@@ -53,7 +53,8 @@ def serve(
 
     The page and the API need a token, which is made at the first start. A terminal shows a link with it.
     """
-    loaded, parts = opening.load(pipeline, directory, flink), _chosen(without or [])
+    loaded = opening.load(pipeline, directory, flink, needs_generation=False)
+    parts = _chosen(without or [])
     if sample is not None and not 0 < sample <= 1:
         raise SurecountError(f"--sample {sample}: not a fraction", "write a number above 0 and up to 1, such as 0.05")
     if parts != ["view"]:

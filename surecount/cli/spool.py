@@ -69,7 +69,7 @@ def run(
 
     An event is acknowledged when the disk has it. Without an input option, it listens at 127.0.0.1:9880.
     """
-    loaded = opening.load(pipeline)
+    loaded = opening.load(pipeline, needs_generation=False)
     options = Options(
         folder=directory, follow=[path.absolute() for path in follow or ()], reads_stdin=stdin,
         max_bytes=parsed_option("--max-bytes", parse_size, max_bytes),
@@ -98,7 +98,7 @@ def drain(
     Stored.read(Folder(directory))  # a wrong name would make a new spool, which has nothing to send
     options = Options(directory, drain_s=parsed_option("--timeout", parse_duration, timeout) / 1000,
                       accept_copies=_accepts_copies(accept))  # fmt: skip
-    with Spool(opening.load(pipeline), options, _tell), err.status("sending"):
+    with Spool(opening.load(pipeline, needs_generation=False), options, _tell), err.status("sending"):
         pass
     left = Stored.read(Folder(directory)).account().waiting
     out.print(f"{plural(left, 'events are')} left" if left else "all events are sent")
@@ -180,7 +180,7 @@ def abandon(
 
     The doctor and the audit then no longer wait for it. If the folder exists, use `drain` instead.
     """
-    last = abandon_spool(opening.load(pipeline), spool)
+    last = abandon_spool(opening.load(pipeline, needs_generation=False), spool)
     unknown = "" if last.state == "stopped" else ", and any that it accepted after its last commit"
     out.print(
         f"spool {spool} is abandoned, with {plural(last.waiting, 'events')} that it had left{unknown}", soft_wrap=True

@@ -29,11 +29,12 @@ from surecount.cluster.local.stack import DEFAULT_DIRECTORY
 from surecount.engine.fields.times import to_rfc3339
 from surecount.errors import UNCHECKED, SurecountError
 from surecount.history.evidence.input import failed_jobs
-from surecount.history.generations import SwitchWatch
+from surecount.history.generations import SwitchWatch, as_deployed
 from surecount.history.journal.generations import OtherGenerationError
 from surecount.model.config import Pipeline
+from surecount.model.config.stored import config_of
 from surecount.operate.lifecycle import opening
-from surecount.operate.lifecycle.clusters import find_cluster, flink_url
+from surecount.operate.lifecycle.clusters import cluster_if_any, find_cluster, flink_url, with_past
 from surecount.operate.lifecycle.unchecked import unwritten_output
 
 _GONE = "records_gone"
@@ -92,8 +93,11 @@ def view(
         unwritten = unwritten_output(present, directory, flink, accept or (), print_note)
         _fill_once(present, members(present, tell), unwritten)
         return
+    began_ms = clock.now_ms()
     with ending_within(_END_S), keeping():
-        for present in each_generation(loaded, directory, flink):
+        generations = each_generation(loaded, directory, flink)
+        present = next(generations)
+        while True:
             with ExitStack() as running:
                 stores = members(present, tell)
                 if listen is not None:
@@ -106,7 +110,16 @@ def view(
                 filling = running.enter_context(Filling(present, stores, tell))
                 for member in stores:
                     out.print(f"filling {member.database}", soft_wrap=True)
-                _wait_for_switch(filling, note_losses)
+                upgraded = _wait_for_change(filling, note_losses, partial(_upgraded, directory, flink, began_ms))
+            present = upgraded or next(generations)
+
+
+def _upgraded(directory: Path, flink: str | None, since_ms: int, present: Pipeline) -> Pipeline | None:
+    """The pipeline of a run that has begun after the view, if it has other settings. The view's file may be older."""
+    deployed = as_deployed(present, present.generation, cluster_if_any(directory, flink), since_ms)
+    if deployed is None or config_of(deployed) == config_of(present):
+        return None
+    return with_past(deployed, directory, flink, print_note)
 
 
 def _note_losses(directory: Path, flink: str | None, tell: Callable[[str], object], pipeline: Pipeline) -> None:
@@ -115,22 +128,31 @@ def _note_losses(directory: Path, flink: str | None, tell: Callable[[str], objec
         failed_jobs.note(pipeline, Flink(flink_url(directory, flink)), tell)
 
 
-def _wait_for_switch(filling: Filling, note_losses: Callable[[Pipeline], None]) -> None:
-    """Return when another generation is the current one. Raises why a database cannot be filled any more."""
-    watch, looked_s = SwitchWatch(filling.pipeline), clock.monotonic()
+def _wait_for_change(
+    filling: Filling, note_losses: Callable[[Pipeline], None], find_upgrade: Callable[[Pipeline], Pipeline | None]
+) -> Pipeline | None:
+    """Return the pipeline of an upgrade, or None when another generation is the current one.
 
-    def has_switched() -> bool:
-        nonlocal looked_s
+    Raises why a database cannot be filled any more.
+    """
+    watch, looked_s = SwitchWatch(filling.pipeline), clock.monotonic()
+    upgraded = None
+
+    def has_changed() -> bool:
+        nonlocal looked_s, upgraded
         if clock.monotonic() - looked_s > _LOOK_AT_JOBS_S:
             note_losses(filling.pipeline)
+            upgraded = find_upgrade(filling.pipeline)
             looked_s = clock.monotonic()
-        return watch.has_switched()
+        return upgraded is not None or watch.has_switched()
 
     try:
-        filling.wait(has_switched)
+        filling.wait(has_changed)
     except OtherGenerationError:
         if not SwitchWatch(filling.pipeline).has_switched():
             raise
+        return None
+    return upgraded
 
 
 def _fill_once(pipeline: Pipeline, stores: Sequence[Member], unwritten: SurecountError | None) -> None:

@@ -24,6 +24,19 @@ from surecount.model.config.stored import as_generation, pipeline_of, with_rest_
 _LOOK_EVERY_S = 10.0
 
 
+def with_newest(pipeline: Pipeline) -> Pipeline:
+    """The pipeline as the journal's newest generation, unless its file states one.
+
+    If the journal cannot be read now, it stays the first. A command that writes then refuses a replaced generation.
+    """
+    if pipeline.is_stated("generation"):
+        return pipeline
+    with suppress(SurecountError):
+        if pipeline.journal_topics.journal in Admin(pipeline.kafka).names_if_answering():
+            return pipeline.with_generation(read_journal(pipeline, if_allowed=True).current)
+    return pipeline
+
+
 def current(
     pipeline: Pipeline, flink: Flink | None = None, on_note: Callable[[str], object] = lambda _: None
 ) -> Pipeline:
@@ -35,20 +48,33 @@ def current(
         journal = read_journal(pipeline, if_allowed=True)
     except DamagedError:  # those who need the journal will say so
         return pipeline
-    if journal.is_hidden or journal.current == pipeline.generation:
+    if journal.is_hidden:
         return pipeline
-    on_note(f"using generation {journal.current}, the current one; the file has generation {pipeline.generation}")
+    if journal.current == pipeline.generation:
+        # A file without a generation may be from before the rebuild, and then the job's settings are the right ones.
+        is_in_doubt = pipeline.generation > 1 and not pipeline.is_stated("generation")
+        return (as_deployed(pipeline, pipeline.generation, flink) if is_in_doubt else None) or pipeline
+    if pipeline.is_stated("generation"):
+        on_note(f"using generation {journal.current}, the current one; the file has generation {pipeline.generation}")
     return of_generation(pipeline, journal.of_generation(journal.current), flink)
 
 
 def of_generation(pipeline: Pipeline, journal: Journal, flink: Flink | None) -> Pipeline:
     """The pipeline of the generation that a journal is seen from: by its newest run, its switch, or else the file."""
-    with suppress(SurecountError):
-        if flink is not None and (runs := runs_of(pipeline.name, journal.generation, flink)):
-            return with_rest_of(runs[-1].pipeline(pipeline), pipeline)
+    if (deployed := as_deployed(pipeline, journal.generation, flink)) is not None:
+        return deployed
     if (switch := journal.switch) is not None:
         return with_rest_of(pipeline_of(switch.config, switch.zones, pipeline, switch.id), pipeline)
     return as_generation(pipeline, journal.generation)
+
+
+def as_deployed(pipeline: Pipeline, generation: int, flink: Flink | None, since_ms: int = 0) -> Pipeline | None:
+    """The pipeline of a generation's newest run. None if that began before ``since_ms``, or cannot be read."""
+    with suppress(SurecountError):
+        runs = [] if flink is None else runs_of(pipeline.name, generation, flink)
+        if runs and runs[-1].started_ms >= since_ms:
+            return with_rest_of(runs[-1].pipeline(pipeline), pipeline)
+    return None
 
 
 def runs_of(pipeline: str, generation: int, flink: Flink, job: str = "aggregate") -> list[Run]:

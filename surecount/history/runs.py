@@ -61,6 +61,16 @@ class Runs:
             for run, later in zip_longest(runs, runs[1:])
         )
 
+    def keep_closed_since(self, at_ms: int) -> bool:
+        """Whether the windows that were closed at a time still are. From 0.6.0 on, snapshots keep the watermark."""
+        earlier = [run for run in self.aggregate if run.started_ms <= at_ms]
+        if not earlier:
+            return False
+        since = self.aggregate[len(earlier) - 1 :]
+        has_gone_back = any("not_newest" in run.accepted for run in since[1:])
+        is_recovered = any(run.moved or run.recovery_number != since[0].recovery_number for run in since)
+        return not (has_gone_back or is_recovered or any(run.kept_sets_for_horizon for run in since))
+
     def gaps(self, pipeline: Pipeline, ids: Mapping[str, str]) -> Iterator[Gap]:
         """The topics that were recreated, and those that ``pipeline`` no longer reads. ``ids`` are the present ones."""
         in_books = {topic: topic_id for topic, topic_id in ids.items() if topic not in _outside_the_books(pipeline)}

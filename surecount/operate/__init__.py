@@ -6,6 +6,7 @@ It may import every part but ``cli``. Read lifecycle/life.py first. Each package
     lifecycle   submit, stop, upgrade, backup and recovery
     amend       recount, void and close
     rebuild     the next generation, and the switch to it
+    deploy      choose and order the steps of a change
     monitor     metrics, alert rules and dashboards
     chaos       faults on a temporary stack
 """

@@ -84,6 +84,7 @@ def test_a_guide_prints_what_it_shows(guide, reader):
             reader.save(title, text)
     check(reader.type("surecount send meter.toml history.jsonl --key customer --partitions 1"), [])
     check(reader.type("surecount submit meter.toml"), [])
+    reader.world.sleep(10)  # running totals may follow a checkpoint later than the offsets
     reader.follow((DOCS / "guides" / f"{guide}.md").read_text(encoding="utf-8"))
 
 

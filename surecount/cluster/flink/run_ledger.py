@@ -13,6 +13,7 @@ Each event is a small JSON file. Files are created exclusively and never changed
 - ``000001-moved-JOBID.json``: a :class:`Moved`, written when a recovery has restored the run's savepoint.
 - ``recovery.json`` and ``recovered.json``: a recovery from a backup has begun, and has copied all files.
 - ``rebuild.json``: the void ids that ``surecount rebuild`` tells a generation before its first record.
+- ``restated-MS.json``: a :class:`RestatedFrom`, written by ``surecount deploy --from``.
 - ``code-HASH.zip``: the code of a run, for the rollback of an upgrade, and to read its records as it did.
 - ``code-HASH.json``: the digests of the user's files in that archive. It only saves reading the archive.
 - ``code-jar-HASH.zip``: a jar that travelled with a run.
@@ -53,6 +54,7 @@ LEDGER = "surecount-ledger"
 _FILE = re.compile(r"(\d{6})-(run|ends|refused|stopped|finished|moved)-([0-9a-f]{32})\.json")
 _LOST = re.compile(r"\d{6}-lost-[0-9a-f]{32}-\d+-\d+\.json")
 _SETTLED = re.compile(r"settled-\d+\.json")
+_RESTATED = re.compile(r"restated-\d+\.json")
 _IDENTITY, _RECOVERY, _RECOVERED = "ledger.json", "recovery.json", "recovered.json"
 _REBUILD = "rebuild.json"
 _RESTORE = "restore the file from a backup"
@@ -108,6 +110,14 @@ class CodeArchive:
     def read(self) -> bytes:
         """Its bytes. Raises SurecountError."""
         return self.folder.read(self.name)
+
+
+@dataclass(frozen=True)
+class RestatedFrom:
+    """Somebody has chosen to restate the changes until ``at_ms`` only for the event times from ``since_ms`` on."""
+
+    at_ms: int
+    since_ms: int
 
 
 @dataclass(frozen=True)
@@ -288,6 +298,17 @@ class Ledger:
         if not self._folder.has(_REBUILD):
             return None
         return [tuple(one) for one in self._read(_REBUILD)["void_ids"]]
+
+    def restate_from(self, since_ms: int) -> None:
+        """Record that the changes so far are not to be restated before this event time."""
+        at_ms = now_ms()
+        self._create(f"restated-{at_ms}.json", {"version": VERSION, "at_ms": at_ms, "since_ms": since_ms})
+
+    def restated_from(self) -> RestatedFrom | None:
+        """The newest choice of :meth:`restate_from`."""
+        choices = [self._read(name) for name in self._folder.files() if _RESTATED.fullmatch(name)]
+        newest_choice = max(choices, key=lambda choice: choice["at_ms"], default=None)
+        return None if newest_choice is None else RestatedFrom(newest_choice["at_ms"], newest_choice["since_ms"])
 
     def add(self, run: Run) -> None:
         """Record a run before it is submitted. Raises TakenError if there is a run with its number."""

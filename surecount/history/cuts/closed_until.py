@@ -6,7 +6,7 @@ A window that is open has records in the job's state, and in no output. So it mu
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from contextlib import suppress
+from contextlib import closing, suppress
 from datetime import datetime
 from typing import NamedTuple
 
@@ -85,6 +85,19 @@ def closed_until(
         if watermark is None and timeout_s < patience_s:
             return of_this_run
     return of_all if watermark is None else max(of_this_run, min(watermark + 1, max(of_all, clock.now_ms())))
+
+
+def closed_before(pipeline: Pipeline, at_ms: int) -> int:
+    """The time until which windows were certainly closed at ``at_ms``, by the last results then. 0 without any."""
+    results = Partitions(pipeline.kafka, [pipeline.topics.results])
+    begins, ranges = results.begins(), {}
+    with closing(KafkaLog(pipeline.kafka)) as log:
+        later = log.at_time(begins, at_ms + 1)
+        for partition, stable in results.stable().items():
+            end = min(stable, later.get(partition, stable))
+            ranges[partition] = min(max(begins[partition], end - _LAST_OUTPUTS), end), end
+        outputs = filter(None, map(output_of, log.messages(ranges)))
+        return max((output.end for output in outputs), default=0)
 
 
 def is_about_to_show(pipeline: Pipeline, flink: Flink | None, wanted_ms: int) -> bool:

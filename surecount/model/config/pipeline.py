@@ -88,8 +88,8 @@ class Pipeline(Model):
     name: PipelineName
     """Name of the pipeline. Its jobs, consumer groups, transactional ids and output topics begin with it."""
     generation: int = Field(1, ge=1, le=9_999)
-    """Which state, outputs and view the file describes. Raise it, and run `surecount rebuild`, to count everything
-    again from the raw topics. From 2 on, jobs and output topics begin with `NAME.g2`, and so on."""
+    """Which state, outputs and view the file describes. Without it, the journal's newest holds, and `deploy` takes
+    the next when it must. An application needs it. From 2 on, jobs and output topics begin with `NAME.g2`."""
     kafka: Kafka = Field(default_factory=lambda: Kafka())
     """The cluster of the output topics, and of source topics unless a pathway names another."""
     source: Source
@@ -417,6 +417,14 @@ class Pipeline(Model):
         """A job's short name, name in Flink, and consumer group."""
         own = in_generation(self.generation, short_name)
         return short_name, f"{self.name}.{own}", self.group_id(own)
+
+    def with_generation(self, generation: int) -> Self:
+        """The same file as it describes another generation. Topics with a default name get that generation's."""
+        renamed = {}
+        for kind, topic in self.topics.model_dump().items():
+            if topic == self._default_topic(kind):
+                renamed[kind] = default_topic(self.name, generation, kind)
+        return self.with_defaults(generation=generation, topics=self.topics.with_defaults(**renamed))
 
     def _default_topic(self, kind: str) -> str:
         return default_topic(self.name, self.generation, kind)

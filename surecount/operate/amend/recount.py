@@ -82,6 +82,8 @@ class Options:
     timeout_s: float = 120.0
     is_rebuilding: bool = False
     lists_all: bool = False
+    precedes_upgrade: bool = False
+    """Whether the caller of a dry run knows that the jobs have other rules."""
 
 
 @dataclass(frozen=True)
@@ -186,7 +188,8 @@ class _Attempt:
             message = f"{file.name} counts differently from the newest run ({'; '.join(changes)})"
             if not options.dry_run:
                 raise SurecountError(message, _UPGRADE, exit_code=1)
-            self._note(f"{message}: a recount needs `surecount upgrade` first")
+            if not options.precedes_upgrade:
+                self._note(f"{message}: a recount needs `surecount upgrade` first")
         # The windows have the bounds that the job gives them, whatever tzdata is installed here.
         self._zones = rules_in(self._runs.aggregate[-1], pipeline)
         self._as_written = pipeline = with_retired(continuing(pipeline, self._runs.reading), flink, self._note)
@@ -213,6 +216,9 @@ class _Attempt:
             pipeline, Weights, flink=self._flink, history=self._history, spans=[one.span for one in asked],
             timeout_s=options.timeout_s, on_note=self._to.note, on_wait=self._to.step,
         )  # fmt: skip
+        # A restored job shows no watermark until its next record, but an entry may know which windows have closed.
+        known = [entry.cut.closed_until for entry in self._journal.own if self._runs.keep_closed_since(entry.at)]
+        cut = replace(cut, closed_until=max([cut.closed_until, *known]))
         self._to.step("looking for the input")
         plan = recount_plan.plan(pipeline, asked, cut, self._runs, self._journal, self._history, takes_open=takes_open)
         if plan.input is not None:

@@ -8,26 +8,33 @@ from pathlib import Path
 from surecount.cluster.flink.rest import Flink
 from surecount.errors import SurecountError
 from surecount.history import defaults
+from surecount.history.generations import with_newest
 from surecount.model import config
 from surecount.model.config import Pipeline
 from surecount.operate.lifecycle.clusters import briefly, cluster_if_any
 
 
-def load(file: Path, directory: Path | None = None, flink: str | None = None) -> Pipeline:
-    """Load a pipeline file, and :func:`check_mode`. ``directory`` and ``flink`` name the command's cluster, if any."""
-    pipeline = config.load(file)
-    check_mode(pipeline, directory, flink)
-    return pipeline
+def load(
+    file: Path, directory: Path | None = None, flink: str | None = None, *, needs_generation: bool = True
+) -> Pipeline:
+    """Load a pipeline file, as :func:`opened`. ``directory`` and ``flink`` name the command's cluster, if any."""
+    return opened(config.load(file), directory, flink, needs_generation=needs_generation)
 
 
-def check_mode(pipeline: Pipeline, directory: Path | None, flink: str | None) -> None:
-    """Raise SurecountError if the pipeline has an ingest job, and its file leaves that to the default."""
+def opened(pipeline: Pipeline, directory: Path | None, flink: str | None, *, needs_generation: bool = True) -> Pipeline:
+    """The pipeline as the generation that its file describes. A caller that needs none need not wait for Kafka.
+
+    Raises SurecountError if the pipeline has an ingest job, and its file leaves that to the default.
+    """
     if defaults.is_inline_by_default(pipeline):
+        pipeline = with_newest(pipeline)  # an earlier generation may have had the ingest job
         check_mode_on(pipeline, None if directory is None else cluster_if_any(directory, flink))
+        return pipeline
+    return with_newest(pipeline) if needs_generation else pipeline
 
 
 def check_mode_on(pipeline: Pipeline, flink: Flink | None) -> None:
-    """The same with a client of the cluster. Kafka and the run ledger each tell it, so either may be out of reach."""
+    """The refusal of :func:`opened`. Kafka and the run ledger each tell the mode, so either may be out of reach."""
     if not defaults.is_inline_by_default(pipeline):
         return
     has_ingest = defaults.has_ingest_topics(pipeline)

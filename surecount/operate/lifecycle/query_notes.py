@@ -81,7 +81,9 @@ def about_question(
 
     With ``in_python``, advice names the parameters of ``Client.query``, and not options.
     """
-    if (generation := answer.as_of.generation) != answers.pipeline.generation:
+    generation = answer.as_of.generation
+    follows_the_journal = not answers.pipeline.is_stated("generation") and generation > answers.pipeline.generation
+    if generation != answers.pipeline.generation and not follows_the_journal:
         yield f"the answer is of generation {generation}, but {file.name} describes {answers.pipeline.generation}" + (
             "; a view follows when `surecount rebuild` has switched" if generation < answers.pipeline.generation else ""
         )

@@ -26,7 +26,7 @@ from surecount.audit.count.state import Status, status_of
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.flink.storage import Folder
 from surecount.errors import SurecountError
-from surecount.history.generations import current, own_folder
+from surecount.history.generations import as_deployed, current, own_folder
 from surecount.model import config
 from surecount.operate.doctor import gather
 from surecount.operate.doctor.facts import Facts, JournalFacts
@@ -151,6 +151,8 @@ class Watch:
         if not isinstance(facts.journal, JournalFacts) or facts.journal.damage:
             return facts
         if facts.journal.log.current == self.pipeline.generation:
+            if costly and self.pipeline.generation != self._written.generation:  # an upgrade may have followed
+                self.pipeline = as_deployed(self._written, self.pipeline.generation, self._flink) or self.pipeline
             return facts
         self.pipeline = current(self._written, self._flink)
         self._snapshots.clear()

@@ -28,6 +28,11 @@ def check_same_rules(pipeline: Pipeline, file: Path, flink: Flink, journal: Jour
         )
 
 
+def has_same_rules(pipeline: Pipeline, file: Path, flink: Flink, journal: Journal) -> bool:
+    """Whether the file's generation has counted by its present rules only, or has counted nothing."""
+    return not _changes(pipeline, file, flink, journal)
+
+
 def _changes(pipeline: Pipeline, file: Path, flink: Flink, journal: Journal) -> list[str]:
     code = users_code(file, pipeline)
     present = Rules.of(pipeline, code.digest)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import NamedTuple
@@ -46,7 +46,8 @@ _OWN_CODES = RECORDS_GONE, NOT_FOUND, UNEXPLAINED
 class Options:
     """The options of ``surecount rebuild``. Without a ``parallelism``, it takes that of the old generation.
 
-    ``timeout_s`` limits each wait for a checkpoint, but not the wait for the backlog.
+    ``timeout_s`` limits each wait for a checkpoint, but not the wait for the backlog. ``check`` gets the
+    differences before the switch, and may refuse it.
     """
 
     reason: str
@@ -54,6 +55,7 @@ class Options:
     parallelism: int | None = None
     accept: Collection[str] = ()
     timeout_s: float = 120.0
+    check: Callable[[Rebuilt], None] = lambda _: None
 
 
 class _Head(NamedTuple):
@@ -231,6 +233,7 @@ class _Rebuild:
         if self._confirmed != (asked := (proof, [*found.kept])):
             self._to.compared(found)
             check_accepted(proof.refusals, self._options.accept, anyway="rebuild")
+            self._options.check(found)
             self._to.confirm(found)
             self._confirmed = asked
 

@@ -128,14 +128,14 @@ class Rules:
                 table.update({} if value is None else {name: value})
         return replace(self, settings=settings, **members)
 
-    def files(self, servers: str, generation: int) -> dict[str, str]:
+    def files(self, servers: str, generation: int | None) -> dict[str, str]:
         """The owner's files, by name. A topic that the file names gets a new name in each generation."""
         settings = {"kafka": {"bootstrap_servers": servers}, **self.settings}
         if "transform" in self.source:
             settings["source"] = {"files": ["rate.txt"], **self.source}
         copied = {name: value for name, value in self.billed.items() if name not in ("zone", "running")}
         settings["aggregate"] = [*settings["aggregate"], *(copied | bridge for bridge in self.bridges)]
-        lines = [f'name = "{NAME}"', f"generation = {generation}"]
+        lines = [f'name = "{NAME}"', "" if generation is None else f"generation = {generation}"]
         for heading, tables in settings.items():
             for table in tables if isinstance(tables, list) else [tables]:
                 lines.append(f"[[{heading}]]" if isinstance(tables, list) else f"[{heading}]")

@@ -19,12 +19,14 @@ class Terminal:
     def __init__(self, world: World, cluster: Cluster, rules: Rules) -> None:
         self._world, self._cluster, self.rules = world, cluster, rules
         self.generation = 1
+        self.states_generation = True
         self.has_accepted, self.has_proven_all = False, True
         self.story: list[str] = []
 
     def write_files(self) -> None:
         folder = self._world.folder
-        for name, text in self.rules.files(self._cluster.bootstrap_servers, self.generation).items():
+        generation = self.generation if self.states_generation else None
+        for name, text in self.rules.files(self._cluster.bootstrap_servers, generation).items():
             (folder / name).write_text(text)
         shutil.rmtree(folder / "__pycache__", ignore_errors=True)  # Python would miss an edit within a second
 

@@ -12,6 +12,7 @@ from tests.simulation.flink import Cluster
 from tests.simulation.invoices.actions import NOTHING
 from tests.simulation.invoices.advice import FILE
 from tests.simulation.invoices.team.behaviours import BEHAVIOURS
+from tests.simulation.invoices.team.changes import CHANGES
 from tests.simulation.invoices.team.files import TEAMS
 from tests.simulation.invoices.team.producers import Producers
 from tests.simulation.invoices.team.scripts import Scripts
@@ -44,7 +45,10 @@ class TeamLife:
     def act(self, moment: str) -> None:
         """Take the actions of one moment, whose names are joined by ``+``."""
         for name in moment.split("+"):
-            if name == NOTHING or (name in CHORES and self._moments_done == 0):
+            if name == NOTHING or (name in (*CHORES, *CHANGES) and self._moments_done == 0):
+                continue
+            # Without a closed period, a deploy restates only open windows, and not the month that waits for its bill.
+            if name in CHANGES and self._moments_done % MOMENTS == 1 and not self.owner.invoices:
                 continue
             self.owner.story.append(f"> {name}")
             if name == "replay":
@@ -53,6 +57,8 @@ class TeamLife:
                 self.owner.recount(f"{self._noon(1) - timedelta(days=1):%Y-%m}")
             elif name == "rebuild":
                 self.owner.rebuild()
+            elif name in CHANGES:
+                CHANGES[name](self.owner, self._producers)
             else:
                 BEHAVIOURS[name](self._producers, name)
                 self._producers.do_planned()
@@ -86,7 +92,7 @@ class TeamLife:
     def _submit(self) -> None:
         self._world.advance(_RETENTION_CHECK_MS)
         self._world.kafka.apply_retention()
-        self.owner.run("submit", FILE)
+        self.owner.deploy({})
         self._send_ordinary()
 
     def _noon(self, day: int) -> datetime:

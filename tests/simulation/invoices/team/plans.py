@@ -7,6 +7,7 @@ from random import Random
 from tests.simulation.invoices.actions import NOTHING
 from tests.simulation.invoices.running import History
 from tests.simulation.invoices.team.behaviours import BEHAVIOURS
+from tests.simulation.invoices.team.changes import CHANGES
 from tests.simulation.invoices.team.files import TEAMS
 from tests.simulation.invoices.team.life import CHORES, MOMENTS
 
@@ -14,11 +15,11 @@ _MONTHS = 3
 """The last one is billed 61 days after the start. A monthly meter must remember all of that time."""
 _MODES = (*TEAMS, "team", "team", "team")
 """Half of the histories have the first file."""
-_WITHOUT_FAULT = (*CHORES, "spool.live")
+_WITHOUT_FAULT = (*CHORES, *CHANGES, "spool.live")
 _IN_JANUARY = "team none none none {} none none"
 
 ALONE = {
-    **{name: _IN_JANUARY.format(name) for name in (NOTHING, *BEHAVIOURS, *CHORES)},
+    **{name: _IN_JANUARY.format(name) for name in (NOTHING, *BEHAVIOURS, *CHORES, *CHANGES)},
     "dates": "team.dates none none none none none none",
     "late.month": "team file.history none late.month",
     "late.many": "team file.history none late.many+replay",
@@ -40,7 +41,7 @@ def alone(name: str) -> History:
 def seeded(seed: int) -> History:
     """December to February. In one of five histories, no producer makes a fault."""
     chance = Random(seed)
-    names = _WITHOUT_FAULT if seed % 5 == 0 else (*BEHAVIOURS, *CHORES * 3)
+    names = _WITHOUT_FAULT if seed % 5 == 0 else (*BEHAVIOURS, *CHORES * 3, *CHANGES)
     moments = [chance.choice((NOTHING, "file.history", "spool.history", chance.choice(names)))]
     while len(moments) < _MONTHS * MOMENTS:
         drawn = chance.choices(names, k=chance.choice((0, 0, 0, 1, 1, 2)))

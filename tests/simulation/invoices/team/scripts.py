@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Mapping
 from datetime import date, timedelta
+from typing import Any
 
 from tests.simulation.commands import Done
 from tests.simulation.flink import Cluster
@@ -28,6 +30,7 @@ class Scripts(Terminal):
         self.invoices: dict[str, Invoice] = {}
         self.may_be_refused = False
         self.annoyance: Fault | None = None
+        self.states_generation = False
         self.write_files()
 
     def run(self, *words: str) -> Done:
@@ -62,10 +65,24 @@ class Scripts(Terminal):
         self.run("recount", FILE, *_bounds(month), "--reason", "to be sure", "--yes")
 
     def rebuild(self) -> None:
-        """Rebuild by the same rules."""
+        """Rebuild by the same rules. Only for that does the file state a generation."""
+        self.states_generation = True
         self._set_generation(self.generation + 1)
-        if self.run("rebuild", FILE, "--reason", "a rehearsal", "--yes").code:
-            self._set_generation(self.generation - 1)
+        is_refused = self.run("rebuild", FILE, "--reason", "a rehearsal", "--yes").code
+        self.states_generation = False
+        self._set_generation(self.generation - bool(is_refused))
+
+    def deploy(self, edits: Mapping[str, Any]) -> None:
+        """Commit some edits of the file, which CI deploys. A commit whose deploy fails is reverted."""
+        earlier, self.rules = self.rules, self.rules.edited(edits)
+        self.write_files()
+        done = self.run("deploy", FILE, "--yes", "--json")
+        if done.code == 0:
+            self.generation = done.json()["generation"]
+            return
+        self.rules = earlier
+        self.write_files()
+        self.run("deploy", FILE, "--yes")
 
     def bill(self, until: str) -> None:
         """Settle the billed months, and bill each other one before ``until`` that has usage. Raises Fault."""

@@ -1,0 +1,92 @@
+"""What a deploy has to do, and what it has done. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any
+
+from surecount.engine.fields.times import to_rfc3339
+from surecount.feed.rejects.replay import Summary
+from surecount.operate.amend.recount import Recounted
+from surecount.operate.deploy.jobs import Action, JobStep
+from surecount.operate.deploy.numbers import Restatement
+from surecount.operate.rebuild.outcome import Rebuilt
+
+
+@dataclass(frozen=True)
+class DeployPlan:
+    """The steps that make jobs and numbers follow a file. ``generation`` is the one that answers afterwards.
+
+    - ``jobs``: what changes in each job, and what it needs unless there is a rebuild.
+    - ``rebuild``: why only a new generation can take the change. It is empty if none is needed.
+    - ``old_jobs``: the jobs of earlier generations that a killed rebuild has left running.
+    - ``rejects``: how many open ones the new rules accept, by reason.
+    """
+
+    generation: int
+    jobs: Sequence[JobStep] = ()
+    rebuild: Sequence[str] = ()
+    old_jobs: Sequence[str] = ()
+    rejects: Mapping[str, int] = field(default_factory=dict)
+    restatements: Sequence[Restatement] = ()
+
+    @property
+    def job_steps(self) -> list[JobStep]:
+        """The jobs to submit, start or upgrade."""
+        return [] if self.rebuild else [step for step in self.jobs if step.action != Action.NOTHING]
+
+    @property
+    def steps(self) -> list[str]:
+        """The names of the operations, in their order. There are none if all follows the file."""
+        needed = {
+            "rebuild": self.rebuild,
+            "stop": self.old_jobs,
+            **{step.action.value: True for step in self.job_steps},
+            "replay": self.rejects,
+            "recount": self.restatements,
+        }
+        return [name for name, reasons in needed.items() if reasons]
+
+    def to_dict(self) -> dict[str, Any]:
+        """As JSON."""
+        return {
+            "steps": self.steps,
+            "changes": {step.job.short_name: [*step.plan.changes] for step in self.jobs},
+            "rebuild": [*self.rebuild],
+            "rejects": dict(self.rejects),
+            "windows": [
+                {"aggregate": name, "from": to_rfc3339(begin), "to": to_rfc3339(end), "rules": [*parts]}
+                for (name, begin, end), parts in self.restatements
+            ],
+        }
+
+
+@dataclass
+class Deployed:
+    """The ``plan`` of a deploy, and the outcomes of its operations. ``started`` has Flink's job ids by job name."""
+
+    plan: DeployPlan
+    dry_run: bool = False
+    started: dict[str, str] = field(default_factory=dict)
+    rebuilt: Rebuilt | None = None
+    replayed: Summary | None = None
+    recounts: list[Recounted] = field(default_factory=list)
+
+    @property
+    def changed(self) -> bool:
+        """Whether it has done anything."""
+        return bool(self.plan.steps) and not self.dry_run
+
+    def to_dict(self) -> dict[str, Any]:
+        """The JSON object of ``--json``."""
+        return {
+            "changed": self.changed,
+            "dry_run": self.dry_run,
+            "generation": self.plan.generation,
+            "plan": self.plan.to_dict(),
+            "started": self.started,
+            "rebuild": self.rebuilt and self.rebuilt.to_dict(),
+            "replay": self.replayed and self.replayed.to_dict(),
+            "recounts": [recounted.to_dict() for recounted in self.recounts],
+        }
