@@ -219,6 +219,24 @@ def test_events_that_a_recount_takes_in_count_once(simulate, mode):
     meter.audit()
 
 
+@pytest.mark.parametrize("running", ["", 'running = "2 s"\n'], ids=["without running totals", "with them"])
+def test_a_rebuild_can_follow_in_the_same_month(simulate, running):
+    meter = Gateway(simulate)
+    meter.send(100)
+    meter.send(5, user="gone")
+    meter.send(1, env="trial")
+    meter.change_file("[[aggregate]]", f"{ADDED}{running}[[aggregate]]")
+    meter.change_file('one_of = ["live"]', 'one_of = ["live", "trial"]')
+    meter.recount()
+    meter.send(10)
+    meter.command("view", "--once")
+    meter.run.file.write_text(f"generation = 2\n{meter.run.file.read_text()}")
+    meter.command("rebuild", "--reason", "a rehearsal", "--yes")
+    meter.end_month()
+    meter.close()
+    assert meter.cents("--period", "jan", aggregate="by_user") == {"u1": (3, 222), "gone": (1, 10)}
+
+
 def test_close_does_not_apply_a_later_price_unasked(simulate):
     meter = Gateway(simulate)
     meter.send(100)

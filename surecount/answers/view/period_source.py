@@ -13,6 +13,7 @@ from surecount.answers.view.database import Database
 from surecount.answers.view.entries import home_of, shape_of
 from surecount.answers.view.layout import read_entries
 from surecount.answers.view.migrations import readable
+from surecount.answers.view.open_windows import with_open
 from surecount.answers.view.positions import Position, read_missing, read_positions
 from surecount.answers.view.records import Missing, shown_key
 from surecount.answers.view.tables import COUNT, END, LATE, LATE_BY, START, Entry, Namespace, Tables
@@ -70,13 +71,14 @@ class Source:
         """Counts and sums that add up to those of each window: over all keys if it is closed, and else by key."""
         for entry in read_entries(self._connection, self._tables).values():
             fields = {name: Field(name, *known) for name, known in entry.types.items()}  # type: ignore[arg-type]
-            running = [self._tables.running(entry)] if entry.running else []
-            for table in (self._tables.all_keys(entry), *running):
-                for stored in self._connection.execute(select(table), execution_options=_STREAMED).mappings():
-                    sums = {name: stored[column] for name, column in entry.sums.items() if stored[column] is not None}
-                    sums |= {name: typed(sums[name], fields[name]) for name in sums.keys() & fields.keys()}
-                    window = Span(entry.shape.aggregate, ms_of(stored[START]), ms_of(stored[END]))
-                    yield window, Total(stored[COUNT], 0, sums)
+            table = self._tables.all_keys(entry)
+            if entry.running:
+                table = with_open(table, self._tables.running(entry), self._tables.windows(entry))
+            for stored in self._connection.execute(select(table), execution_options=_STREAMED).mappings():
+                sums = {name: stored[column] for name, column in entry.sums.items() if stored[column] is not None}
+                sums |= {name: typed(sums[name], fields[name]) for name in sums.keys() & fields.keys()}
+                window = Span(entry.shape.aggregate, ms_of(stored[START]), ms_of(stored[END]))
+                yield window, Total(stored[COUNT], 0, sums)
 
     def adjusting_entries(self) -> set[str]:
         """The ids of the entries whose adjustments it has."""

@@ -16,7 +16,6 @@ from surecount.audit.books.report import Books, Report
 from surecount.engine.fields.reasons import BEYOND_HORIZON
 from surecount.engine.windowing import window_bounds
 from surecount.feed.rejects.of_period import Outstanding
-from surecount.history.evidence.continuous import Unseen
 from surecount.history.evidence.rules import AGGREGATE, CODE, GenerationChanges
 from surecount.history.journal.entries import Cut, Span
 from surecount.history.outputs.totals import Total, read_sums
@@ -34,7 +33,7 @@ from surecount.operate.rebuild.causes import (
     causes_of,
     hull,
 )
-from surecount.operate.rebuild.memory import AUDIT, VIEW, Memory, read_outputs
+from surecount.operate.rebuild.memory import VIEW, Memory, read_outputs
 from surecount.operate.rebuild.witness import TopicWitness
 
 CLOSED, OPEN, ALL = "closed", "open", "all"
@@ -136,7 +135,7 @@ class Comparison:
         changed = {name: self._changed(Span(name, 0, MAX_EVENT_TIME_MS)) for name in self._aggregates}
         without_totals = [aggregate.name for aggregate in self._memory.old.aggregate if aggregate.running is None]
         names = [name for name in without_totals if changed.get(name) and CODE not in changed[name]]
-        self._memory.offer(witness.open_windows(names), AUDIT, Unseen((), ()))
+        self._memory.offer_open(witness.open_windows(names))
 
     def _rest(self, aggregate: Aggregate, remembered: Iterable[Span]) -> Span:
         """The windows that are compared as one. If the old windows had other bounds, these are all."""

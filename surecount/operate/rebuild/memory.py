@@ -150,6 +150,18 @@ class Memory:
                 if known is None or offered.least > known.least:
                     self.windows[window] = offered
 
+    def offer_open(self, counted: ByWindow) -> None:
+        """Take the audit's count of all open windows of some aggregates, which includes their adjustments.
+
+        A store that has only what a recount has added to such a window would add that again.
+        """
+        early = [span for _, span in self.journal.counted_open()]
+        for window in self.windows.keys() - self.outputs.with_results:
+            at = window.aggregate, window.begin
+            if any(span.has(*at) for span in early) and any(span.has(*at) for span in counted):
+                del self.windows[window]
+        self.offer(counted, AUDIT, Unseen((), ()))
+
     def _has_its_topics(self) -> bool:
         """Whether the ledger knows the jobs, and Kafka has the very topics that they have read and written."""
         for job in (job for job in self.old.jobs if not job.is_relay):
