@@ -98,7 +98,7 @@ class Scripts(Terminal):
         if self.run("periods", "export", FILE, month, "--output", file.name).code:
             return
         _head, *rows = map(json.loads, file.read_bytes().splitlines())
-        self.invoices[month] = Invoice(month, rows)
+        self.invoices[month] = Invoice(month, [row for row in rows if row["aggregate"] == "monthly"])
         self._check(self.invoices[month], "statement")
 
     def settle(self) -> None:
