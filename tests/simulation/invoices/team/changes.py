@@ -32,7 +32,7 @@ def _change_key(scripts: Scripts, _: Producers) -> None:
 
 def _mistake(scripts: Scripts, producers: Producers, setting: str) -> None:
     """Deploy a condition that keeps a new customer out, and take it back after that customer's first events."""
-    customer = f"change.{setting}"
+    customer = f"change.{setting}/{len(scripts.uses)}"
     scripts.deploy({f"source.{setting}": [{"field": "customer", "not_one_of": [customer]}]})
     producers.produce([producers.use(customer, producers.now) for _ in range(3)])
     scripts.wait_for_jobs()
