@@ -3,7 +3,7 @@
 import json
 from datetime import UTC, datetime
 
-from tests.support.commands import run_for
+from tests.support.commands import run_command, run_for
 
 PIPELINE = """
 [source]
@@ -35,7 +35,7 @@ def test_each_change_is_one_deploy(make):
     file = run.file.with_name("events.jsonl")
     events = [{"id": model, "time": now, "customer": "ada", "model": model, "tokens": 40} for model in "ab"]
     file.write_text("".join(json.dumps(event) + "\n" for event in events))
-    run_for(run, "send", file.name)
+    run_command(file.parent, "send", run.file.name, file.name)
     assert deploy()["plan"]["steps"] == ["submit"]
 
     done = deploy('["a"]', '["a", "b"]')
