@@ -25,7 +25,7 @@ ATTRIBUTES = STRINGS - {"min", "max"}
 OTHER_MEANINGS = {
     "the latest checkpoint or savepoint": (
         {"latest"},
-        "operate/chaos/run cli/watch operate/doctor/ask_flink "
+        "operate/chaos/run cli/watch operate/doctor/ask_flink operate/lifecycle/failing "
         "cluster/flink/access history/cuts/closed_until "
         "operate/lifecycle/restore operate/lifecycle/upgrade operate/lifecycle/prune operate/chaos/long_faults",
     ),
