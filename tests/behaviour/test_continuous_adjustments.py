@@ -61,7 +61,7 @@ def test_a_row_that_comes_while_the_owner_decides_is_kept(owner, monkeypatch):
         owner.send(7, at="2025-01-31")
         told.update(amounts(owner.ask(*LATER)))
 
-    monkeypatch.setattr("surecount.cli.rebuild._Terminal.confirm", decide)
+    monkeypatch.setattr("surecount.cli.rebuild.RebuildTerminal.confirm", decide)
     assert owner.rebuild()["stopped"] == ["shop.aggregate"]
     assert sorted(told.values()) == [-9_000, 7, 50]
     assert amounts(owner.ask(*LATER)) == told
