@@ -230,7 +230,6 @@ class _Attempt:
             return Recounted(plan, notes=tuple(self._notes), dry_run=options.dry_run)
         if (found := self._finish(plan, plan.input)) is not None:
             return found
-        self._note("counting again from the first offsets: Kafka's time index lacks records with invalid timestamps")
         whole = replace(plan.input, begins=plan.input.lows, needless=())
         found = self._finish(replace(plan, input=whole), whole)
         assert found is not None
@@ -251,7 +250,8 @@ class _Attempt:
         counted = self._count(plan, raw, replayed, scope)
         with Adjustments(pipeline, f"recount-{head['number']}", options.reason, plan.cut) as adjustments:
             comparison = self._compare(plan, raw, scope, counted, adjustments)
-            if comparison.lowered and raw.may_skip_records:
+            if why := self._why_read_all(plan, raw, comparison):
+                self._note(f"counting again from the first offsets: {why}")
                 return None
             self._check_doubts(raw, comparison)
             rejects = recount_rejects.rejects_in(pipeline, scope, self._to.progress)
@@ -278,6 +278,14 @@ class _Attempt:
         if has_markers:
             self._wait_for_markers()
         return replace(found, id=entry.id, notes=tuple(self._notes))
+
+    def _why_read_all(self, plan: Plan, raw: Input, comparison: Comparison) -> str | None:
+        if comparison.lowered and raw.may_skip_records:
+            return "Kafka's time index lacks records with invalid timestamps"
+        may_be_copy = comparison.raises and self._pipeline.source.id_fields
+        if may_be_copy and (earlier := recount_copies.read_further_back(self._journal, plan.spans, raw)):
+            return f"{earlier.id} has read earlier records, and may have taken out their copies"
+        return None
 
     def _count(self, plan: Plan, raw: Input, replayed: tuple[Origin, ...], scope: Scope | None) -> counting.Counted:
         self._to.step("counting")

@@ -1,4 +1,4 @@
-"""Find the records that a job with inline deduplication has not counted. Of differing copies, these come last."""
+"""Find the copies that a job or an earlier recount has not counted. Of differing copies, these come last."""
 
 from __future__ import annotations
 
@@ -13,12 +13,15 @@ from surecount.cluster.kafka.ranges import Ranges
 from surecount.engine.recount.offset_sets import BLOCK_OFFSETS
 from surecount.feed.rejects.reading import committed_ranges, read
 from surecount.history.dropped import KEPT, UNKNOWN, Int64s
+from surecount.history.journal.entries import Recount, Span, offsets
+from surecount.history.journal.log import Journal
 from surecount.history.kept import CommittedFates, without_markers
 from surecount.history.log import KafkaLog, OnProgress
 from surecount.history.partitions import apart_from
 from surecount.history.scope import since
 from surecount.history.versions import History
 from surecount.model.config import Pipeline
+from surecount.operate.amend.recount_input import Input
 
 
 def uncounted(
@@ -36,9 +39,9 @@ def uncounted(
         fates, is_lost = CommittedFates(log, pipeline, {at: end for at, (_, end) in ranges.items()}), False
         for at, (begin, end) in (pair for stretch in stretches for pair in stretch.items()):
             for first in range(begin, end, BLOCK_OFFSETS):
-                codes = fates.of(at, offsets := np.arange(first, min(end, first + BLOCK_OFFSETS)))
-                yield at, offsets[(codes != KEPT) & (codes != UNKNOWN)]
-                is_lost = is_lost or _has_record(pipeline, log, at, offsets[codes == UNKNOWN])
+                codes = fates.of(at, block := np.arange(first, min(end, first + BLOCK_OFFSETS)))
+                yield at, block[(codes != KEPT) & (codes != UNKNOWN)]
+                is_lost = is_lost or _has_record(pipeline, log, at, block[codes == UNKNOWN])
         rejects = since(log, committed_ranges(pipeline), rejects_ms)
     if is_lost:
         on_note(
@@ -52,9 +55,24 @@ def uncounted(
         yield from refused_earlier(pipeline, history, stretch, on_progress)
 
 
-def _has_record(pipeline: Pipeline, log: KafkaLog, at: TopicPartition, offsets: Int64s) -> bool:
+def read_further_back(journal: Journal, spans: Sequence[Span], raw: Input) -> Recount | None:
+    """An earlier recount that has changed this time, by records that ``raw`` leaves out and Kafka still has.
+
+    A copy with another event time is known only by its first record. Without that, it would count again.
+    """
+    for entry in journal.entries:
+        if not (isinstance(entry, Recount) and entry.adjustments.records):
+            continue
+        overlaps = any(done.begin < span.end and span.begin < done.end for done in entry.spans for span in spans)
+        begins = offsets(entry.begins)
+        if overlaps and any(max(begins.get(at, first), raw.lows[at]) < first for at, first in raw.begins.items()):
+            return entry
+    return None
+
+
+def _has_record(pipeline: Pipeline, log: KafkaLog, at: TopicPartition, unknown: Int64s) -> bool:
     """The list need not have the offsets of markers and of aborted records."""
-    for stretch in np.split(offsets, np.flatnonzero(np.diff(offsets) > 1) + 1) if len(offsets) else ():
+    for stretch in np.split(unknown, np.flatnonzero(np.diff(unknown) > 1) + 1) if len(unknown) else ():
         for run in log.read({at: (int(stretch[0]), int(stretch[-1]) + 1)}):
             if at[0] != pipeline.topics.replay or without_markers(run.messages):
                 return True

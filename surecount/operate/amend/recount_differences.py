@@ -61,12 +61,13 @@ class Comparison:
     """The changes by aggregate.
 
     ``lowered`` has, by aggregate, the first cell whose difference a missing record could explain. Unless it
-    ``changes_numbers``, the adjustments only remove the mark ``partial``.
+    ``changes_numbers``, the adjustments only remove the mark ``partial``. It ``raises`` if a count grows.
     """
 
     aggregates: dict[str, Changes]
     lowered: dict[str, Cell] = field(default_factory=dict)
     changes_numbers: bool = False
+    raises: bool = False
 
     @property
     def adjustments(self) -> int:
@@ -135,6 +136,7 @@ def compare(
         adjustments.add(cell, change, total=needed.total, is_open=is_open, unsettled=needed.unsettled)
         changes.adjustments += 1
         found.changes_numbers |= differs(replace(before.total, is_partial=False), after)
+        found.raises |= change.count > 0
         changes.change = changes.change.joined(change)
         if lists_all or len(changes.first) < FIRST_ROWS:
             changes.first.append(Difference(cell, before.total, after, change, is_open))

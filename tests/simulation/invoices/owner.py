@@ -71,7 +71,8 @@ class Owner(Terminal):
         self._under_way.append(goal.words[:1])
         while (done := self.run(*words)).code:
             message = _refusal(done)
-            if (dismissal := Cure(dismissal_in(message))).words and dismissal not in tried:
+            dismissal = Cure(dismissal_in(message), generation=self.switched_to)  # a rebuild may find lost rejects
+            if dismissal.words and dismissal not in tried:
                 tried.add(dismissal)  # the producer sends some junk each month
                 if self._follow(dismissal, accepts=accepts).code == 0:
                     continue
