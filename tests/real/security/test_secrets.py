@@ -280,8 +280,7 @@ def test_no_file_output_process_or_rest_answer_contains_the_password(
         wait_until(lambda: "security.password_file" in flink.cause(failed), 60, "the cause of the failure")
         answers |= {f"failed/{path}": content for path, content in rest_answers(flink.url, failed).items()}
         (folders["flink"] / "password").write_text(PASSWORD + "\r\n")
-        wait_until(lambda: flink.state(failed) == "RUNNING", 60, "the job to run again")
-        wait_until(lambda: flink.checkpoints(failed)["counts"]["completed"], 120, "a checkpoint to search")
+        commands.run("start PIPELINE")  # the failed start has cancelled its job; this one leaves a checkpoint to search
 
         # Commands get an invalid password file.
         (folders["commands"] / "password").write_text(f"{PASSWORD}\n{PASSWORD}\n")
