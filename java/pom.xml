@@ -4,9 +4,10 @@
 
     mvn -B -q -f java/pom.xml package
 
-  target/broker/  a Kafka broker with its dependencies, for local stacks and tests
-  target/flink/   jars that every Flink process and the client need besides the wheel's lib/: surecount's own (src/),
-                  Flink's Kafka connector, the zstd library that the connector lacks, and a newer log4j
+  target/broker/   a Kafka broker with its dependencies, for local stacks and tests
+  target/flink/    jars that every Flink process and the client need besides the wheel's lib/: surecount's own (src/),
+                   Flink's Kafka connector, the zstd library that the connector lacks, and a newer log4j
+  target/plugins/  Flink's plugin for S3, for the Flink that `surecount serve` runs
 -->
 <project xmlns="http://maven.apache.org/POM/4.0.0"
          xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance"
@@ -280,6 +281,21 @@
                 </artifactItem>
               </artifactItems>
               <outputDirectory>${project.build.directory}/flink</outputDirectory>
+            </configuration>
+          </execution>
+          <execution>
+            <id>plugins</id>
+            <phase>package</phase>
+            <goals><goal>copy</goal></goals>
+            <configuration>
+              <artifactItems>
+                <artifactItem>
+                  <groupId>org.apache.flink</groupId>
+                  <artifactId>flink-s3-fs-hadoop</artifactId>
+                  <version>${flink.version}</version>
+                </artifactItem>
+              </artifactItems>
+              <outputDirectory>${project.build.directory}/plugins/s3-fs-hadoop</outputDirectory>
             </configuration>
           </execution>
         </executions>

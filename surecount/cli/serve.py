@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import os
 import sys
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
+from functools import partial
 from pathlib import Path
 from typing import Annotated
 
@@ -18,17 +19,26 @@ from surecount.cli.login import print_link
 from surecount.cluster.local.parts import keep_running
 from surecount.cluster.local.processes import owner_of_port
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY
+from surecount.cluster.local.storage import Storage
 from surecount.errors import SurecountError
+from surecount.model import config
+from surecount.operate.keeper.keeper import Commands, Keeper
 from surecount.operate.lifecycle import opening
 from surecount.operate.lifecycle.clusters import flink_url
 
 _PARTS = ("view", "audit", "monitor")
 # -P: no module in the working directory may hide one that surecount imports.
-_SURECOUNT = (sys.executable, "-P", "-u", "-m", "surecount.cli.main")
+_PYTHON = (sys.executable, "-P", "-u", "-m")
+_SURECOUNT = (*_PYTHON, "surecount.cli.main")
 
 
 def serve(
     pipeline: PipelineFile,
+    with_job: Annotated[bool, typer.Option("--with-job", help="Also run Flink, and deploy the file on it.")] = False,
+    data: Annotated[
+        str | None,
+        typer.Option(metavar="FOLDER", help="Keep the snapshots and run ledger of --with-job here, a path or s3://…"),
+    ] = None,
     listen: Annotated[
         str, typer.Option(metavar="HOST:PORT", help="Serve the page and the HTTP API here.")
     ] = "127.0.0.1:8080",
@@ -52,12 +62,17 @@ def serve(
     Each part is a process. One that ends starts again, after a pause of 1 to 60 s. All end with this command.
 
     The page and the API need a token, which is made at the first start. A terminal shows a link with it.
+
+    With --with-job, it needs only Kafka. The job resumes from its newest snapshot, and then `deploy --yes` runs. If
+    that is refused, the old version keeps running. Other commands find this Flink by --dir.
     """
-    loaded = opening.load(pipeline, directory, flink, needs_generation=False)
-    parts = _chosen(without or [])
+    _check_job_options(with_job, data, flink)
+    loaded = config.load(pipeline) if with_job else opening.load(pipeline, directory, flink, needs_generation=False)
+    parts = _chosen(without or [], may_be_none=with_job)
+    keeper = None if data is None else _keeper(loaded.name, pipeline, directory, data)
     if sample is not None and not 0 < sample <= 1:
         raise SurecountError(f"--sample {sample}: not a fraction", "write a number above 0 and up to 1, such as 0.05")
-    if parts != ["view"]:
+    if keeper is None and parts != ["view"]:
         flink_url(directory, flink)  # raises if there is no cluster to ask
     with ExitStack() as ports:
         if "monitor" in parts:
@@ -71,17 +86,41 @@ def serve(
         "audit": ["--follow", *_options(state=audits, sample=sample, parallelism=parallelism)],
         "monitor": _options(listen=metrics, audit=audits, backups=backups),
     }
-    keep_running(
-        {part: [*_SURECOUNT, part, *options[part], f"--dir={directory}", "--", str(pipeline)] for part in parts},
-        os.environ | ({FLINK_VARIABLE: flink} if flink else {}),  # not an argument: it may have a password
-        lambda part, line: out.print(f"{part}: {line}", soft_wrap=True),
-    )
+    commands = {part: [*_SURECOUNT, part, *options[part], f"--dir={directory}", "--", str(pipeline)] for part in parts}
+    environment = os.environ | ({FLINK_VARIABLE: flink} if flink else {})  # not an argument: it may have a password
+    if keeper is None:
+        keep_running(commands, environment, _print)
+        return
+    with keeper.flink():
+        keep_running(commands, environment, _print, [keeper.keep])
 
 
-def _chosen(without: list[str]) -> list[str]:
+def _print(part: str, line: str) -> None:
+    with suppress(OSError):  # a full disk under the log must not stop anything
+        out.print(f"{part}: {line}", soft_wrap=True)
+
+
+def _check_job_options(with_job: bool, data: str | None, flink: str | None) -> None:
+    if with_job and data is None:
+        raise SurecountError("--with-job needs --data", "name a folder that lasts, such as --data data")
+    if data is not None and not with_job:
+        raise SurecountError("--data is only for --with-job", "add that; a cluster has its own folders")
+    if with_job and flink:
+        raise SurecountError(
+            f"--with-job runs a Flink of its own, but --flink or {FLINK_VARIABLE} names another", "leave one out"
+        )
+
+
+def _keeper(name: str, pipeline: Path, directory: Path, data: str) -> Keeper:
+    arguments = [f"--dir={directory}", "--", str(pipeline)]
+    commands = Commands([*_PYTHON, "surecount.cli.with_job", *arguments], [*_SURECOUNT, "stop", *arguments], os.environ)
+    return Keeper(name, directory, Storage.of(data), commands, partial(_print, "job"))
+
+
+def _chosen(without: list[str], *, may_be_none: bool) -> list[str]:
     if unknown := [part for part in without if part not in _PARTS]:
         raise SurecountError(f"--without {unknown[0]}: no such part", f"choose from {', '.join(_PARTS)}")
-    if not (parts := [part for part in _PARTS if part not in without]):
+    if not (parts := [part for part in _PARTS if part not in without]) and not may_be_none:
         raise SurecountError("--without leaves nothing to run", "keep at least one part")
     return parts
 

@@ -57,9 +57,10 @@ def status(
         raise SurecountError(f"--accept {unknown[0]}: no such code", f"status accepts {UNCHECKED} only")
     stack, is_strict = Stack(directory), needs_all(accept or ())
     found, jobs = _remote(Flink(flink), is_strict) if flink else _local(stack, is_strict)
-    views, blind = _views(stack, is_strict) if found.ok and not flink else ([], [])
-    lost = _lost_state(stack, flink or found.flink_url, is_strict, is_local=not flink) if found.ok else []
-    rejects = _open_rejects(stack, flink or found.flink_url, is_local=not flink) if found.ok else {}
+    is_local = not flink and stack.has_kafka
+    views, blind = _views(stack, is_strict) if found.ok and is_local else ([], [])
+    lost = _lost_state(stack, flink or found.flink_url, is_strict, is_local=is_local) if found.ok else []
+    rejects = _open_rejects(stack, flink or found.flink_url, is_local=is_local) if found.ok else {}
     checked: list[JobHealth | ViewHealth] = [*jobs, *views]
     problems = [*found.problems, *(problem for one in checked for problem in one.problems), *blind, *lost]
     if as_json:

@@ -93,6 +93,7 @@ CORE = (
 
 ROTATING = (
     _real("rotating/company", 10.5),
+    _real("rotating/small_team", 14),
     _real("rotating/other_kafka", 5.5),
     _real("rotating/other_flink", 9),
     _real("rotating/other_servers", 9),

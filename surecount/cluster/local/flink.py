@@ -128,6 +128,14 @@ def quickly_compiled() -> dict[str, str]:
     return {_JVM_OPTIONS: f"{_jvm_options()} {jvm.QUICK_COMPILER}"}
 
 
+def frugal() -> dict[str, str]:
+    """The setting that lets heaps begin small, and grow with what they keep. Their limits stay.
+
+    For a small load. By default, garbage fills most of a heap before it is collected.
+    """
+    return {_JVM_OPTIONS: f"{_jvm_options()} {' '.join(jvm.FRUGAL)}"}
+
+
 def _jvm_options() -> str:
     return conf_value((FLINK_CONF / "config.yaml").read_text(encoding="utf-8"), _JVM_OPTIONS)
 

@@ -19,6 +19,7 @@ QUIET = ("-XX:-UsePerfData",)
 # On few cores, the optimizing compiler keeps each broker and JobManager busy for minutes, while TaskManagers wait for a
 # core. A submission takes 10 s with this option, 13 s without.
 QUICK_COMPILER = "-XX:TieredStopAtLevel=1"
+FRUGAL = ("-XX:+UseSerialGC", "-Xms128m", "-Xmn64m")
 
 CLIENT = "client"
 # Keep warnings about an archive that does not fit out of standard output, which others parse. The JVM starts without

@@ -21,6 +21,8 @@ BROKER_JARS = _JARS / "broker"
 FLINK_JARS = _JARS / "flink"
 NEEDED_JARS = ("flink-sql-connector-kafka", "surecount-flink", "zstd-jni", "log4j-core")
 """Jars that every Flink process needs besides Flink's, named without versions."""
+FLINK_PLUGINS = _JARS / "plugins"
+"""Flink's plugin for S3. A wheel lacks it, to stay below the size that package indexes take."""
 FLINK_LIB = _JARS / "lib"
 """Links to all jars of Flink processes and clients, made by `make setup`."""
 ARCHIVES = _JARS / "archives"

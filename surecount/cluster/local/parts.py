@@ -20,7 +20,7 @@ GRACE_S = 25.0
 """The time between SIGTERM and SIGKILL. A view ends within 20 s, and Kubernetes waits 30 s."""
 _FIRST_PAUSE_S, _LONGEST_PAUSE_S = 1.0, 60.0
 _STEADY_S = 120.0
-_POLL_S = 1.0
+_POLL_S = 0.25
 # The kernel sends SIGHUP to a group with a stopped process when its parent dies.
 _GUARD = ("/bin/sh", "-c", "trap '' HUP INT TERM; read _; kill -s KILL 0")
 
@@ -31,24 +31,25 @@ def next_pause_s(last_pause_s: float, ran_s: float) -> float:
 
 
 def keep_running(
-    commands: Mapping[str, Sequence[str]], environment: Mapping[str, str], on_line: Callable[[str, str], object]
+    commands: Mapping[str, Sequence[str]],
+    environment: Mapping[str, str],
+    on_line: Callable[[str, str], None],
+    beside: Sequence[Callable[[threading.Event], None]] = (),
 ) -> None:
     """Run named commands, and restart each one that ends, until KeyboardInterrupt.
 
-    ``on_line`` gets a name, and a line of its output or about its start or end, from any thread.
+    ``on_line`` gets a name, and a line of its output or about its start or end, from any thread. The functions
+    ``beside`` run in threads, until the event that they get is set. If one of them raises, all ends.
     """
     stopping = threading.Event()
 
-    def tell(name: str, line: str) -> None:
-        with suppress(OSError):  # a full disk under the log must not block the parts
-            on_line(name, line)
-
-    with ThreadPoolExecutor(len(commands), "part") as pool:
+    with ThreadPoolExecutor(len(commands) + len(beside), "part") as pool:
         try:
             parts = [
-                pool.submit(_restart, command, environment, partial(tell, name), stopping)
+                pool.submit(_restart, command, environment, partial(on_line, name), stopping)
                 for name, command in commands.items()
             ]
+            parts += [pool.submit(function, stopping) for function in beside]
             next(as_completed(parts)).result()
         finally:
             stopping.set()
@@ -61,8 +62,7 @@ def _restart(
     while not clock.wait(stopping, pause_s):
         began_s = clock.monotonic()
         try:
-            code = _run(command, environment, tell, stopping)
-            outcome = f"was killed by signal {-code}" if code < 0 else f"ended with exit code {code}"
+            outcome = outcome_of(run(command, environment, tell, stopping.is_set))
         except OSError as error:
             outcome = f"cannot start: {error.strerror}"
         pause_s = next_pause_s(pause_s, clock.monotonic() - began_s)
@@ -70,8 +70,17 @@ def _restart(
             tell(f"{outcome}; it starts again in {pause_s:g} s")
 
 
-def _run(
-    command: Sequence[str], environment: Mapping[str, str], tell: Callable[[str], None], stopping: threading.Event
+def outcome_of(code: int) -> str:
+    """How a process has ended, in words."""
+    return f"was killed by signal {-code}" if code < 0 else f"ended with exit code {code}"
+
+
+def run(
+    command: Sequence[str],
+    environment: Mapping[str, str],
+    tell: Callable[[str], None],
+    has_to_stop: Callable[[], bool],
+    grace_s: float = GRACE_S,
 ) -> int:
     """Run a command until it ends or has to stop, then kill what is left of it. Returns its exit code."""
     with subprocess.Popen(_GUARD, stdin=subprocess.PIPE, process_group=0) as guard:
@@ -82,11 +91,11 @@ def _run(
         tell(f"started as process {process.pid}")
         reader = threading.Thread(target=_pass_on, args=(process.stdout, tell), daemon=True)
         reader.start()
-        while process.poll() is None and guard.poll() is None and not stopping.is_set():
-            clock.wait(stopping, _POLL_S)
+        while process.poll() is None and guard.poll() is None and not has_to_stop():
+            clock.sleep(_POLL_S)
         process.terminate()
         with suppress(subprocess.TimeoutExpired):
-            process.wait(GRACE_S)
+            process.wait(grace_s)
         process.kill()  # the guard itself may have been killed
     reader.join(_FIRST_PAUSE_S)  # not forever: a process that has left the group may hold the pipe
     return process.wait()

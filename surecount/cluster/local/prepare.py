@@ -9,9 +9,11 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from surecount._util.wording import plural
+from surecount.cluster.flink.storage import Folder
 from surecount.cluster.local import flink, jvm, kafka, monitoring, ports, python_workers, secure, zookeeper
 from surecount.cluster.local.layout import Layout
 from surecount.cluster.local.spec import ProcessSpec, StackSpec, save_stack
+from surecount.cluster.local.storage import Storage
 from surecount.errors import SurecountError
 
 
@@ -19,7 +21,7 @@ from surecount.errors import SurecountError
 class Request:
     """The arguments of an ``up``. ``jobmanagers`` is 0 without Flink. Several of them need ZooKeeper.
 
-    ``monitoring_port`` is None without Prometheus.
+    ``monitoring_port`` is None without Prometheus. ``storage`` is None if the snapshots are in the stack's folder.
     """
 
     brokers: int
@@ -33,6 +35,7 @@ class Request:
     secure: bool = False
     record_classes: bool = False
     monitoring_port: int | None = None
+    storage: Storage | None = None
 
 
 def prepare(java: Path, layout: Layout, request: Request) -> StackSpec:
@@ -135,13 +138,15 @@ def _flink(
     pool: ThreadPoolExecutor,
 ) -> list[ProcessSpec]:
     """Flink's processes. ``reporters`` are the ports at which they serve metrics, empty without --monitoring."""
-    for folder in (layout.checkpoints, layout.savepoints):
-        folder.mkdir(exist_ok=True)
+    storage = request.storage or Storage(Folder(layout.root.as_uri()))
+    storage.make_folders()
     own_addresses = {
         name: flink.addresses(rest_port=port, rpc_port=ports.pick(taken)) for name, port in stack.jobmanagers.items()
     }
     first = next(iter(own_addresses.values()))
     own = {**flink.stack_settings(layout, slots=request.slots), **first}
+    if request.storage is not None:
+        own |= storage.folders()
     if stack.zookeeper_port is None:
         own_addresses = {}  # config.yaml has them
     else:
@@ -149,11 +154,11 @@ def _flink(
     own_ports = {name: flink.reporter_port(port) for name, port in reporters.items()}
     for fixed in (own, *own_ports.values()):
         _refuse_fixed(request.flink_settings, fixed)
-    flink.write_conf(layout, {**request.flink_settings, **own}, reporter=bool(reporters))
+    flink.write_conf(layout, {**storage.settings(), **request.flink_settings, **own}, reporter=bool(reporters))
     python_workers.write_command(layout)
     jm_resources = pool.submit(flink.derive_resources, java, layout, "JM")
     tm_resources = pool.submit(flink.derive_resources, java, layout, "TM")
-    return [
+    processes = [
         *(
             flink.jobmanager(
                 java, layout, name, jm_resources.result(), {**own_addresses.get(name, {}), **own_ports.get(name, {})}
@@ -165,6 +170,7 @@ def _flink(
             for name in _taskmanagers(stack, request)
         ),
     ]
+    return [replace(process, env=process.env | storage.variables()) for process in processes]
 
 
 def _refuse_fixed(settings: Mapping[str, str], own: Mapping[str, str]) -> None:

@@ -44,6 +44,7 @@ from surecount.cluster.local.status import (
     read_status,
     ready_names,
 )
+from surecount.cluster.local.storage import Storage
 from surecount.errors import SurecountError
 from surecount.model.config import Kafka
 
@@ -88,7 +89,13 @@ class Stack:
     @property
     def bootstrap_servers(self) -> str:
         """Kafka's address: ``host:port`` of every broker, separated by commas."""
-        return bootstrap_servers(self._stack())
+        return bootstrap_servers(self._with_kafka())
+
+    @property
+    def has_kafka(self) -> bool:
+        """False if there is no stack, or if it is only the Flink of ``serve --with-job``."""
+        stack = load_stack(self._layout.stack_file)
+        return stack is not None and bool(stack.kafka_ports)
 
     @property
     def client_file(self) -> Path:
@@ -98,12 +105,12 @@ class Stack:
     @property
     def kafka(self) -> Kafka:
         """The connection for pipelines. With ``secure``, its user may do only what ACLs allow."""
-        return as_user(self._layout, self._stack(), USER)
+        return as_user(self._layout, self._with_kafka(), USER)
 
     @property
     def kafka_as_admin(self) -> Kafka:
         """The connection of the user who may do anything."""
-        return as_user(self._layout, self._stack(), ADMIN)
+        return as_user(self._layout, self._with_kafka(), ADMIN)
 
     @property
     def flink_url(self) -> str:
@@ -163,7 +170,9 @@ class Stack:
         slots: int = 4,
         kafka_port: int = 9092,
         flink_port: int = 8081,
+        kafka: bool = True,
         flink: bool = True,
+        storage: Storage | None = None,
         ha: bool = False,
         secure: bool = False,
         monitoring: bool = False,
@@ -178,6 +187,7 @@ class Stack:
         - ``kafka_port`` and ``flink_port`` are those of the first broker and JobManager; the others follow. 0 takes any
           free port.
         - Without ``flink`` there is Kafka only, and ``taskmanagers`` and ``slots`` are ignored.
+        - Without ``kafka`` there is Flink only. ``storage`` takes its snapshots, in place of the stack's folder.
         - ``ha`` starts two JobManagers, one of them a standby, and ZooKeeper. Jobs that run at :meth:`down` continue at
           the next ``up`` with ``ha``. An ``up`` without it forgets them.
         - ``secure`` makes clients use TLS, log in, and need ACLs (:mod:`surecount.cluster.local.secure`).
@@ -198,8 +208,8 @@ class Stack:
             raise SurecountError("--ha needs Flink, but --no-flink is given", "leave one of them out")
         jobmanagers = (2 if ha else 1) if flink else 0
         wanted = Request(
-            brokers, jobmanagers, taskmanagers, slots, kafka_port, flink_port, flink_settings, kafka_settings,
-            secure, record_classes, monitoring_port if monitoring else None,
+            brokers if kafka else 0, jobmanagers, taskmanagers, slots, kafka_port, flink_port, flink_settings,
+            kafka_settings, secure, record_classes, monitoring_port if monitoring else None, storage,
         )  # fmt: skip
         java = check_prerequisites()
         if monitoring:
@@ -254,6 +264,15 @@ class Stack:
         stack = load_stack(self._layout.stack_file)
         if stack is None:
             raise SurecountError(f"there is no stack in {self.directory}", "start one with `surecount up`")
+        return stack
+
+    def _with_kafka(self) -> StackSpec:
+        stack = self._stack()
+        if not stack.kafka_ports:
+            raise SurecountError(
+                f"{self.directory} has only the Flink of `surecount serve --with-job`, and no Kafka",
+                "choose the stack that has it with --dir",
+            )
         return stack
 
     def _is_own(self) -> bool:

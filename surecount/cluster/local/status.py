@@ -126,7 +126,7 @@ def read_status(layout: Layout) -> StackStatus:
         directory=str(layout.root),
         running=bool(found),
         ok=not problems,
-        bootstrap_servers=bootstrap_servers(stack),
+        bootstrap_servers=bootstrap_servers(stack) or None,
         flink_url=flink_url(stack),
         leader=leader,
         processes=statuses,

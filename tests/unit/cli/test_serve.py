@@ -22,6 +22,7 @@ from surecount.cli.main import app
 from surecount.cluster.local import ports
 from surecount.cluster.local.parts import next_pause_s
 from surecount.cluster.local.processes import is_alive
+from surecount.cluster.local.spec import StackSpec, save_stack
 from surecount.errors import SurecountError
 from tests.support.commands import COMMAND
 from tests.support.examples import full_suite_only
@@ -149,3 +150,26 @@ def test_what_no_restart_can_fix_is_refused_at_once(tmp_path, options, setting, 
         more = f"--flink=http://127.0.0.1:{{port}} {options}".format(port=taken.getsockname()[1]).split()
         error = CliRunner().invoke(app, [*shop(tmp_path, setting), *more]).exception
     assert isinstance(error, SurecountError) and message in error.message
+
+
+@pytest.mark.parametrize(
+    ("options", "message"),
+    [
+        ("--with-job", "needs --data"),
+        ("--data=data", "only for --with-job"),
+        ("--with-job --data=data --flink=http://127.0.0.1:1", "names another"),
+        ("--with-job --data=gs://bucket/data", "neither a path nor a folder on S3"),
+        ("--with-job --data=a,b", "a comma"),
+        ("--with-job --data=s3://key:secret@bucket/data", "contains credentials"),
+        ("--with-job --data=s3://bucket/data", "lacks Flink's plugin for S3"),
+        ("--with-job --data=data --dir=up", "is the folder of `surecount up`"),
+    ],
+)
+def test_a_job_that_could_not_run_is_refused_at_once(tmp_path, monkeypatch, options, message):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("FLINK_PLUGINS_DIR", str(tmp_path))
+    (tmp_path / "up").mkdir()
+    save_stack(tmp_path / "up/stack.json", StackSpec("id", 4, kafka_ports=(1,), flink_ports=()))
+    error = CliRunner().invoke(app, [*shop(tmp_path, ""), *options.split()]).exception
+    assert isinstance(error, SurecountError) and message in error.message
+    assert not (tmp_path / "data").exists()

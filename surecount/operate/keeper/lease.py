@@ -1,0 +1,123 @@
+"""Let one process at a time use a folder, on any storage and without comparing clocks.
+
+The holder has created the file with the highest number, and rewrites it every few seconds. Another process creates the
+next file if it sees no change for a while. A holder that was only paused or cut off finds that file, and has to end.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import socket
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from uuid import uuid4
+
+from surecount._util import clock
+from surecount.cluster.flink.storage import Folder
+from surecount.errors import SurecountError
+
+RENEW_S = 2.0
+SILENCE_S = 12.0
+_LOOK_S = 0.5
+_RELEASED = b"{}"
+_SUFFIX = ".json"
+
+
+class Lease:
+    """The lease in a folder. The methods raise SurecountError if the storage cannot be reached."""
+
+    def __init__(self, folder: Folder) -> None:
+        self._folder = folder
+        self._name = ""
+        self.is_lost = False
+
+    def take(self, on_wait: Callable[[str], object]) -> None:
+        """Wait until the lease is free, and take it. ``on_wait`` is told once of each holder."""
+        seen, seen_s, told = b"", clock.monotonic(), ""
+        while True:
+            newest = self._newest()
+            content = self._read(newest)
+            if content != seen:
+                seen, seen_s = content, clock.monotonic()
+            if content == _RELEASED or clock.monotonic() > seen_s + SILENCE_S:
+                if self._create(_after(newest)):
+                    return
+            elif newest != told:
+                told = newest
+                on_wait(_holder(content))
+            clock.sleep(_LOOK_S)
+
+    def renew(self) -> None:
+        """Show that this process lives, or set :attr:`is_lost`."""
+        if self._newest() > self._name:
+            self.is_lost = True
+        else:
+            self._folder.write(self._name, _sign())
+
+    def release(self) -> None:
+        """Let the next process begin at once."""
+        if not self.is_lost:
+            self._folder.write(self._name, _RELEASED)
+
+    @contextmanager
+    def renewed(self) -> Iterator[None]:
+        """Renew the lease in a thread, and release it after the block."""
+        ended = threading.Event()
+
+        def keep() -> None:
+            while not (clock.wait(ended, RENEW_S) or self.is_lost):
+                with suppress(SurecountError):  # without the storage, no job completes a checkpoint either
+                    self.renew()
+
+        thread = threading.Thread(target=keep, name="lease", daemon=True)
+        thread.start()
+        try:
+            yield
+        finally:
+            ended.set()
+            thread.join(RENEW_S)
+            with suppress(SurecountError):  # it then ends by silence
+                self.release()
+
+    def _create(self, name: str) -> bool:
+        # A slow process may create a file that a later holder has deleted.
+        if not self._folder.create(name, _sign()) or self._newest() != name:
+            return False
+        self._name = name
+        for other in self._names():
+            if other < name:
+                self._folder.delete(other)
+        return True
+
+    def _read(self, name: str) -> bytes:
+        try:
+            return self._folder.read(name) if name else _RELEASED
+        except SurecountError:
+            if name == self._newest():
+                raise
+            return _sign()  # a new holder has deleted it
+
+    def _newest(self) -> str:
+        return max(self._names(), default="")
+
+    def _names(self) -> list[str]:
+        return [name for name in self._folder.files() if name.removesuffix(_SUFFIX).isdecimal()]
+
+
+def _after(name: str) -> str:
+    return f"{int(name.removesuffix(_SUFFIX) or 0) + 1:09}{_SUFFIX}"
+
+
+def _sign() -> bytes:
+    """A content that differs at each call."""
+    return json.dumps({"host": socket.gethostname(), "pid": os.getpid(), "sign": uuid4().hex}).encode()
+
+
+def _holder(content: bytes) -> str:
+    try:
+        found = json.loads(content)
+        return f"process {found['pid']} on {found['host']}"
+    except (ValueError, KeyError, TypeError):
+        return "another process"

@@ -1,0 +1,1 @@
+"""One process with its own Flink, and deploys under live traffic."""
