@@ -36,7 +36,7 @@ FINDERS = {
     "void_takes_open_windows_as_closed": _plan(0, _NO_IDS, 2, "void"),
     "recount_counts_void_origins": _plan(0, _NO_IDS, 5, "void", 1, "recount_all"),
     "two_commands_both_write": _plan(
-        0, _NO_IDS, 5, 1, Step("recount", 2, 0, "twice", 1), Step("void", 3, 0, "twice", 1)
+        0, _NO_IDS, 5, 1, Step("recount", 2, 0, "twice", 1), Step("void", 3, 0, "twice", 1), "void"
     ),
     "replay_sends_recounted_events": _plan(2, _IDS, 9, 33, "backfill"),
     "ingest_ignores_recounts": _plan(
