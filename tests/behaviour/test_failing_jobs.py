@@ -83,6 +83,23 @@ def test_a_first_job_that_fails_is_cancelled_and_can_be_submitted_again(simulate
     assert_counted(run, 10)
 
 
+@pytest.mark.parametrize("outage_ms", [0, 3_600_000], ids=["open", "aborted"])
+def test_output_of_a_first_job_that_died_before_its_checkpoint_blocks_no_start(simulate, monkeypatch, outage_ms):
+    run = simulate(PIPELINE)
+    run.produce(f"{run.pipeline.name}.in", "no JSON")
+    with monkeypatch.context() as patch:
+        patch.setattr(Job, "_checkpoint_if_due", lambda _: None)
+        run.submit()
+        run.world.sleep(5)
+        run.cluster.restart()
+    assert run.world.kafka.topics[run.pipeline.topics.rejects].logs[0].end
+    run.world.advance(outage_ms + 1)
+    send(run, 10, run.world.now_ms)
+    run.command("deploy", "--yes")
+    assert_counted(run, 10)
+    assert len(run.world.kafka.records(run.pipeline.topics.rejects)) == 1
+
+
 def test_a_checkpoint_before_the_first_record_proves_nothing(simulate, fault):
     run = simulate(PIPELINE)
     send(run, 10, run.world.now_ms)

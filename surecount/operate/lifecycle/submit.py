@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -34,9 +34,10 @@ from surecount.cluster.flink.storage import uri_of
 from surecount.cluster.kafka import consumer_groups, patterns, topics
 from surecount.cluster.kafka.record_limits import limits_of
 from surecount.cluster.local import job_settings
-from surecount.errors import SurecountError
+from surecount.errors import DeniedError, SurecountError
 from surecount.history.defaults import continuing
 from surecount.history.evidence.input import cut_start
+from surecount.history.log import KafkaLog
 from surecount.model import misfits
 from surecount.model.config import Job, Pipeline
 from surecount.model.config.generations import REBUILD
@@ -55,9 +56,13 @@ from surecount.operate.lifecycle.unfinished import Outcome, check_not_finished, 
 
 
 def written_outputs(pipeline: Pipeline, job: Job) -> set[str]:
-    """The output topics of a job that hold records."""
+    """The output topics of a job that hold committed records. A job that died before a checkpoint has only others."""
     offsets = topics.offsets(pipeline.kafka, job.outputs)
-    return {topic for (topic, _), (low, high) in offsets.items() if high > low}
+    filled = [at for at, (low, high) in offsets.items() if high > low]
+    if filled:
+        with suppress(DeniedError), closing(KafkaLog(pipeline.kafka)) as log:
+            filled = [at for at, records in log.sample(log.bounds(filled)).items() if records]
+    return {topic for topic, _ in filled}
 
 
 def check_outputs_empty(pipeline: Pipeline, job: Job) -> None:
