@@ -60,6 +60,8 @@ class Attempt:
             refuse_beside_predecessor(job.name, runs, self.flink, folders, self.environment)
             if (snapshot := newest_snapshot(folders, runs, self.environment)) is None:
                 continue
+            if runs[-1].number != snapshot.run.number and self.flink.remembered(runs[-1].job_id) is None:
+                ledger.refused(runs[-1], "its Flink has ended before its first checkpoint")
             try:
                 job_id = self._start_as(snapshot.run, job, ledger)
             except SurecountError as error:  # the file may have the cure
