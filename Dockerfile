@@ -41,7 +41,10 @@ COPY jobs jobs
 COPY examples examples
 COPY surecount surecount
 COPY deploy/entrypoint.sh deploy/
-RUN .venv/bin/python -m compileall -q surecount udfs jobs
+# The script is for `docker exec`, which passes by the entrypoint.
+RUN .venv/bin/python -m compileall -q surecount udfs jobs \
+    && printf '#!/bin/sh\nexec /opt/surecount/deploy/entrypoint.sh surecount "$@"\n' >/usr/local/bin/surecount \
+    && chmod 755 /usr/local/bin/surecount
 ENV JAVA_HOME=/opt/java/openjdk \
     SURECOUNT_ROLE_DIR=/var/lib/surecount
 
