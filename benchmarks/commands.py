@@ -25,6 +25,7 @@ from benchmarks import (
     long_outage,
     monitoring,
     months,
+    one_process,
     outage,
     own_job,
     pages,
@@ -334,6 +335,15 @@ def running_command(
 def start_command(rounds: Annotated[int, typer.Option(min=1, help="Repeat the start this often.")] = 7) -> None:
     """Measure the phases of a start, from the submission until all tasks run."""
     start.run(rounds)
+
+
+@app.command("one-process")
+def one_process_command(
+    rounds: Annotated[int, typer.Option(min=1, help="Measure this often.")] = 3,
+    seconds: Annotated[float, typer.Option(min=1, help="Watch memory and CPU for this long.")] = 60,
+) -> None:
+    """Measure `serve --with-job` for a small team: memory, cores, and the time until it counts."""
+    one_process.run(rounds, seconds)
 
 
 @app.command("deduplication")
