@@ -161,7 +161,8 @@ def test_status_fails_if_an_error_hides_the_views(monkeypatch, error, accept, co
         raise error("no list of groups")
 
     healthy = StackStatus(".surecount", True, True, None, None, None, (), ())
-    monkeypatch.setattr(status, "Stack", lambda _: SimpleNamespace(status=lambda: healthy, kafka_as_admin=None))
+    stack = SimpleNamespace(status=lambda: healthy, kafka_as_admin=None, has_kafka=True)
+    monkeypatch.setattr(status, "Stack", lambda _: stack)
     monkeypatch.setattr(health, "of_views", fail)
     problems = json.loads(invoke("status", "--json", *accept, expect=code))["problems"]
     assert problems == code * ["views were not checked: no list of groups"]
