@@ -17,7 +17,7 @@ from tests.simulation.pipelines import forget_modules
 from tests.simulation.world import World
 from tests.support.pages import BLOCK, DOCS, Done, check, commands_of
 
-ELSEWHERE = {"files", "producers", "pyflink", "applications", "change-data"}
+ELSEWHERE = {"files", "producers", "pyflink", "applications", "change-data", "one-process"}
 """Guides whose commands need real processes, or that have a test of their own."""
 GUIDES = sorted({page.stem for page in DOCS.glob("guides/*.md")} - ELSEWHERE)
 MANUAL = "".join((DOCS / "manual" / name).read_text(encoding="utf-8") for name in ("start.md", "pipeline.md"))
