@@ -12,6 +12,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from surecount.cluster.local.prerequisites import find_java
+from tests.released.tools import java_17, released_venv
+
 HERE = Path(__file__).parent
 ROOT = HERE.parents[1]
 FIRST_FORMATS = "67d9b9f"
@@ -51,9 +54,22 @@ FIRST = RELEASES[0]
 
 @dataclass(frozen=True)
 class Checkout:
-    """The folder with the packages of a version. It runs with the libraries of this Python."""
+    """The folder with the packages of a version. It runs in ``venv``, and with the JDK in ``java``."""
 
     root: Path
+    venv: Path = Path(sys.prefix)
+    java: Path | None = None
+
+    @property
+    def python(self) -> Path:
+        return self.venv / "bin" / "python"
+
+    @property
+    def tools(self) -> dict[str, str]:
+        """The environment variables by which a process finds this version's Python and Java."""
+        java = self.java or find_java().resolve().parents[1]
+        path = os.pathsep.join([str(self.python.parent), str(java / "bin"), os.environ["PATH"]])
+        return {"JAVA_HOME": str(java), "PATH": path}
 
     def run(self, folder: Path, *arguments: object, codes: Collection[int] = (0,)) -> str:
         """Run a command in a folder, check its exit code, and return its standard output."""
@@ -70,7 +86,7 @@ class Checkout:
     @contextmanager
     def serving(self, folder: Path, log: Path, *arguments: object) -> Iterator[subprocess.Popen[bytes]]:
         """Run a command until the end of the block, and end it with SIGTERM."""
-        command = [sys.executable, "-P", "-m", "surecount.cli.main", *map(str, arguments)]
+        command = [self.python, "-P", "-m", "surecount.cli.main", *map(str, arguments)]
         with (
             log.open("wb") as output,
             subprocess.Popen(command, cwd=folder, env=self._environment, stdout=output, stderr=output) as process,
@@ -87,12 +103,12 @@ class Checkout:
         done = self.root / "java" / "target" / ".fetched"
         if not done.exists():
             command = ["mvn", "--batch-mode", "--quiet", "-f", "java/pom.xml", "package", "-Dmaven.test.skip=true"]
-            subprocess.run(command, cwd=self.root, check=True)
+            subprocess.run(command, cwd=self.root, env=os.environ | self.tools, check=True)
             done.touch()
 
     def _python(self, folder: Path, *arguments: object, codes: Collection[int]) -> str:
         done = subprocess.run(
-            [sys.executable, "-P", *map(str, arguments)], cwd=folder, env=self._environment,
+            [self.python, "-P", *map(str, arguments)], cwd=folder, env=self._environment,
             capture_output=True, text=True, check=False, timeout=_COMMAND_S,
         )  # fmt: skip
         assert done.returncode in codes, f"{arguments}: exit {done.returncode}\n{done.stdout}\n{done.stderr}"
@@ -101,7 +117,7 @@ class Checkout:
     @property
     def _environment(self) -> dict[str, str]:
         inherited = {name: value for name, value in os.environ.items() if name != "SURECOUNT_DIR"}
-        return {**inherited, "PYTHONPATH": str(self.root), "PYTHONUNBUFFERED": "1", "COLUMNS": "200"}
+        return {**inherited, **self.tools, "PYTHONPATH": str(self.root), "PYTHONUNBUFFERED": "1", "COLUMNS": "200"}
 
 
 PRESENT = Checkout(ROOT)
@@ -123,4 +139,4 @@ def extracted(commit: str, folder: Path) -> Checkout:
         archive = subprocess.run(["git", "archive", commit], cwd=ROOT, capture_output=True, check=True).stdout
         root.mkdir(parents=True)
         subprocess.run(["tar", "-x", "-C", root], input=archive, check=True)
-    return Checkout(root)
+    return Checkout(root, released_venv(), java_17())

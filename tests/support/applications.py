@@ -8,7 +8,6 @@ from __future__ import annotations
 import os
 import shutil
 import subprocess
-import sys
 from contextlib import suppress
 from pathlib import Path
 from uuid import uuid4
@@ -17,13 +16,13 @@ import psutil
 import requests
 import yaml
 
-from surecount._util.places import PROJECT
 from surecount._util.waiting import wait_until
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.local import jvm, ports
 from surecount.cluster.local.layout import FLINK_CONF
 from surecount.errors import SurecountError
 from surecount.operate.lifecycle.launcher_rules import LAST_STATE
+from tests.released.checkout import PRESENT, Checkout
 
 WAIT_S = 400
 _OF_KUBERNETES = ("kubernetes.", "metrics.", "taskmanager.rpc.port", "taskmanager.data.port")
@@ -38,7 +37,7 @@ class Operator:
 
     def __init__(self, folder: Path, file: Path) -> None:
         self._folder, self._file = folder, file
-        self.use_image(PROJECT)
+        self.use_image(PRESENT)
         self._processes: dict[str, subprocess.Popen] = {}
         taken: set[int] = set()
         self._rest_port = ports.pick(taken)
@@ -55,14 +54,16 @@ class Operator:
     def __exit__(self, *_: object) -> None:
         self._kill(*self._processes)
 
-    def use_image(self, checkout: Path) -> None:
-        """From the next deployment on, run the code and the manifest of this checkout."""
+    def use_image(self, version: Checkout) -> None:
+        """From the next deployment on, run the code, the manifest, the Python and the Java of this version."""
+        self._version, checkout = version, version.root
         self._spec = yaml.safe_load((checkout / "deploy/kubernetes/application.yaml").read_text())["spec"]
         self._image = checkout
         if not (checkout / ".venv").exists():  # the entrypoint looks for it there
             self._image = self._folder / checkout.name
             self._image.mkdir()
-            for entry in (*checkout.iterdir(), PROJECT / ".venv"):
+            (self._image / ".venv").symlink_to(version.venv)
+            for entry in checkout.iterdir():
                 (self._image / entry.name).symlink_to(entry)
 
     def deploy(self, savepoint: str | None = None, *, parallelism: int = 1) -> None:
@@ -170,7 +171,7 @@ class Operator:
         """Replace the paths of the image, and the name of the example's job."""
         text = text.replace("shop.aggregate", f"{self._file.stem}.aggregate")
         text = text.replace("/pipelines/shop.toml", str(self._file)).replace("///state", f"//{self._folder}/state")
-        text = text.replace("/opt/surecount/.venv/bin/python", sys.executable)
+        text = text.replace("/opt/surecount/.venv/bin/python", str(self._version.python))
         return text.replace("/opt/surecount", str(self._image))
 
     def _run(self, name: str, *words: str) -> None:
@@ -179,7 +180,7 @@ class Operator:
             # Workers import from the working directory first. In another one, they would run another version's code.
             command = [self._image / "deploy" / "entrypoint.sh", *words]
             self._processes[name] = subprocess.Popen(
-                command, cwd=self._image, env=os.environ | folders, stdout=log, stderr=log
+                command, cwd=self._image, env=os.environ | self._version.tools | folders, stdout=log, stderr=log
             )
 
     def _kill(self, *names: str) -> None:

@@ -11,7 +11,6 @@ import os
 import shutil
 import signal
 import subprocess
-import sys
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
@@ -21,9 +20,8 @@ from surecount._util.waiting import wait_until
 from surecount.cluster.flink.client import read_settings
 from surecount.cluster.local import ports
 from surecount.cluster.local.flink import registered_taskmanagers
-from surecount.cluster.local.layout import flink_home
 from surecount.cluster.local.ports import HOST
-from surecount.cluster.local.prerequisites import find_java
+from tests.released.checkout import PRESENT, Checkout
 
 JOBMANAGER, TASKMANAGER = "jobmanager", "taskmanager"
 _START_S = 180
@@ -32,13 +30,13 @@ _START_S = 180
 class StockFlink:
     """A JobManager and one TaskManager. ``checkpoints`` and ``savepoints`` are URIs, ``logs`` is a folder."""
 
-    def __init__(self, folder: Path, settings: Mapping[str, str], environment: Mapping[str, str]) -> None:
+    def __init__(self, home: Path, folder: Path, settings: Mapping[str, str], environment: Mapping[str, str]) -> None:
         scheme = "https" if settings.get("security.ssl.rest.enabled") == "true" else "http"
         self.url = f"{scheme}://{HOST}:{settings['rest.port']}"
         self.checkpoints = settings["execution.checkpointing.dir"]
         self.savepoints = settings["execution.checkpointing.savepoint-dir"]
         self.logs = folder / "log"
-        self._folder, self._environment = folder, environment
+        self._home, self._folder, self._environment = home, folder, environment
         self._processes: dict[str, subprocess.Popen[bytes]] = {}
         self._taskmanagers = 0
 
@@ -69,7 +67,7 @@ class StockFlink:
     def _start(self, role: str, *arguments: str) -> None:
         with (self.logs / f"{role}.out").open("ab") as output:
             self._processes[role] = subprocess.Popen(
-                [flink_home() / "bin" / f"{role}.sh", "start-foreground", *arguments],
+                [self._home / "bin" / f"{role}.sh", "start-foreground", *arguments],
                 env=self._environment, cwd=self._folder, start_new_session=True,
                 stdin=subprocess.DEVNULL, stdout=output, stderr=subprocess.STDOUT,
             )  # fmt: skip
@@ -90,13 +88,14 @@ def stock_flink(
     plugins: Sequence[Path] = (),
     lib: Sequence[Path] = (),
     slots: int = 4,
+    version: Checkout = PRESENT,
 ) -> Iterator[StockFlink]:
     """Run a cluster with its files in ``folder``, on free ports of the loopback interface.
 
     ``settings`` and ``environment`` are added for both processes. Each jar of ``plugins`` gets its own folder in
-    ``plugins``, and those of ``lib`` are added to the distribution's.
+    ``plugins``, and those of ``lib`` are added to the distribution's. Flink, Python and Java are those of ``version``.
     """
-    home = flink_home()
+    (home,) = version.venv.glob("lib/python*/site-packages/pyflink")
     for name in ("log", "tmp", "lib", "plugins"):
         (folder / name).mkdir(parents=True)
     for jar in (*home.glob("lib/*.jar"), *lib):
@@ -108,7 +107,7 @@ def stock_flink(
     merged = {**read_settings(home / "conf" / "config.yaml"), **_own_settings(folder, slots), **settings}
     lines = (f"{key}: {json.dumps(value)}\n" for key, value in merged.items())
     (folder / "conf" / "config.yaml").write_text("".join(lines), encoding="utf-8")
-    cluster = StockFlink(folder, merged, {**_environment(folder), **environment})
+    cluster = StockFlink(home, folder, merged, {**_environment(folder), **version.tools, **environment})
     try:
         cluster._start(JOBMANAGER)
         cluster.start_taskmanager()
@@ -141,6 +140,4 @@ def _environment(folder: Path) -> dict[str, str]:
         "FLINK_PID_DIR": str(folder / "tmp"),
         "TMPDIR": str(folder / "tmp"),
         "JVM_ARGS": f"-XX:-UsePerfData -Djava.io.tmpdir={folder / 'tmp'}",
-        "JAVA_HOME": str(find_java().resolve().parents[1]),
-        "PATH": os.pathsep.join([str(Path(sys.executable).parent), os.environ["PATH"]]),
     }

@@ -7,14 +7,13 @@ from itertools import count
 
 import pytest
 
-from surecount._util.places import PROJECT
 from surecount._util.waiting import wait_until
 from surecount.cluster.flink.run_ledger import Ledger
 from surecount.cluster.flink.snapshots import Folders
 from surecount.cluster.flink.storage import uri_of
 from surecount.cluster.kafka import clients, topics
 from surecount.model import config
-from tests.released.checkout import RELEASES, extracted, has_commit
+from tests.released.checkout import PRESENT, RELEASES, extracted, has_commit
 from tests.support.applications import WAIT_S, Operator
 from tests.support.commands import run_command
 from tests.support.pipelines import keep_forever, read_committed
@@ -85,13 +84,13 @@ def test_an_application_stays_exact_and_proves_its_month(broker, tmp_path):
         # The release leaves a result, an open window and its ids, but no ledger.
         send(next(days))
         send(next(days))
-        operator.use_image(release.root)
+        operator.use_image(release)
         operator.deploy(parallelism=2)
         operator.await_checkpoint(2)
         wait_until(lambda: counted() == CUSTOMERS, WAIT_S, "the results of the first day")
         assert runs() == []
         of_release = operator.suspend()
-        operator.use_image(PROJECT)
+        operator.use_image(PRESENT)
         operator.deploy(of_release)
         operator.await_checkpoint(1)
         assert [(run.adopted, run.snapshot) for run in runs()] == [(of_release, None), (None, of_release)]

@@ -1,23 +1,28 @@
-"""A job of the last release is upgraded to this code, counts on, and is rolled back to the release's code and jars.
+"""A job of another version is upgraded to this code, counts on, and is rolled back to that version's code and jars.
 
 The cluster is a stock Flink, since a local stack has the jar in its ``lib`` folder and must restart for another one.
+No release runs on this Flink yet, so the other version is a changed copy.
 """
 
 import json
+import shutil
+import zipfile
 from collections import Counter
 
 import pytest
 
 from surecount._util.waiting import wait_until
+from surecount.cluster.flink.job_jars import SURECOUNT_JAR
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.flink.steps import Step
 from surecount.cluster.kafka import clients, topics
+from surecount.cluster.local.layout import BROKER_JARS
 from surecount.errors import SurecountError
 from surecount.model import config
 from surecount.operate.lifecycle.clusters import find_cluster
 from surecount.operate.lifecycle.life import Life
 from surecount.operate.lifecycle.upgrade import Upgrade
-from tests.released.checkout import PRESENT, RELEASES, extracted, has_commit
+from tests.released.checkout import PRESENT, Checkout
 from tests.support.pipelines import Running, keep_forever, results, wait_for_checkpoint
 from tests.support.stock_flink import stock_flink
 
@@ -55,12 +60,15 @@ WAIT_S = 240
 
 @pytest.fixture
 def release(tmp_path):
-    commit = RELEASES[-1].commit
-    if not has_commit(commit):
-        pytest.skip(f"the clone lacks {commit}: run `git fetch --unshallow`")
-    checkout = extracted(commit, tmp_path)
-    checkout.build_jars()
-    return checkout
+    root = tmp_path / "earlier"
+    for folder in ("surecount", "flink-conf", "java/target/flink"):
+        shutil.copytree(PRESENT.root / folder, root / folder)
+    (root / "java/target/broker").symlink_to(BROKER_JARS)
+    with (root / "surecount/udfs/__init__.py").open("a") as code:
+        code.write("# earlier\n")
+    with zipfile.ZipFile(root / "java/target/flink" / SURECOUNT_JAR, "a") as jar:
+        jar.writestr("earlier", "")
+    return Checkout(root)
 
 
 @pytest.fixture
@@ -102,6 +110,7 @@ def test_totals_are_exact_after_an_upgrade_and_a_rollback(release, stack, url, t
 
     old, new, again = Life(run.pipeline, file, *cluster).ledger(run.job).runs()
     assert old.code_hash == again.code_hash != new.code_hash
+    assert new.versions["shipped jars"] != old.versions["shipped jars"]
     assert old.versions["shipped jars"] == again.versions["shipped jars"], "the rollback has other jars"
     assert f"/{new.job_id}/chk-" in again.snapshot
     assert Flink(url).cause(again.job_id) == ""

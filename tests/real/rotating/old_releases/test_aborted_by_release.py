@@ -8,6 +8,7 @@ from confluent_kafka.admin import AdminClient
 
 from surecount.audit.run import audit
 from surecount.cluster.flink.rest import Flink
+from surecount.cluster.flink.snapshots import CHECKPOINT_DIR, SAVEPOINT_DIR
 from surecount.cluster.flink.transactions import ask
 from surecount.cluster.kafka import clients, topics
 from surecount.operate.lifecycle.clusters import find_cluster
@@ -15,6 +16,7 @@ from surecount.operate.lifecycle.life import Life
 from tests.released.checkout import RELEASES, extracted, has_commit
 from tests.support import aborted_output
 from tests.support.aborted_output import CUSTOMERS, PIPELINE, WAIT_S
+from tests.support.commands import run_command
 from tests.support.pipelines import take_checkpoint
 from tests.support.stock_flink import stock_flink
 
@@ -30,7 +32,7 @@ def test_aborted_output_of_the_release_is_written_again(make, tmp_path):
     release.build_jars()
     # The release refuses an interval that leaves no time for an outage.
     run = make(PIPELINE.replace("MODE", "inline").replace('interval = "1 h"', 'interval = "8 min"'))
-    with stock_flink(tmp_path / "flink") as cluster:
+    with stock_flink(tmp_path / "old", version=release) as cluster:
         flink = Flink(cluster.url)
         release.run(tmp_path, "submit", run.file.name, "--flink", cluster.url, "--parallelism", 2)
         life = Life(run.pipeline, run.file, *find_cluster(tmp_path, cluster.url))
@@ -40,10 +42,17 @@ def test_aborted_output_of_the_release_is_written_again(make, tmp_path):
         aborted_output.send_day(run, 1)
         aborted_output.wait_for_records(run, run.pipeline.topics.results, CUSTOMERS)
         life.savepoint([run.job])
+        refusal = run_command(tmp_path, "upgrade", run.file.name, "--flink", cluster.url, expect=1)
+        assert "2.3.0" in refusal
+        assert life.running([run.job])[run.job].id == job_id
         aborted_output.cancel(flink, job_id)
         committables = life.snapshots(run.job).newest.committables
         aborted_output.abort(run, committables)
 
+    folders = {CHECKPOINT_DIR: cluster.checkpoints, SAVEPOINT_DIR: cluster.savepoints}
+    with stock_flink(tmp_path / "new", settings=folders) as cluster:
+        life = Life(run.pipeline, run.file, *find_cluster(tmp_path, cluster.url))
+        on_stock = SimpleNamespace(flink=Flink(cluster.url))
         take_checkpoint(on_stock, life.start([run.job], parallelism=1)[run.job])
         aborted_output.check_once(run, 1, days_sent=2)
         assert audit(run.pipeline).balanced
