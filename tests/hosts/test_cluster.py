@@ -23,7 +23,7 @@ def hosts(tmp_path_factory, request):
     assert WEED is not None, "SeaweedFS is not installed"  # the other hosts would wait ten minutes for it
     logs = tmp_path_factory.mktemp("hosts")
     with sandbox(logs) as running:
-        running.call(servers.start, str(plugin_jar("hadoop")), str(library()), host="")
+        running.call(servers.start, str(plugin_jar("native")), str(library()), host="")
         yield running
     if request.session.stash.get(FAILED, False):
         shutil.copytree(logs, KEPT_LOGS / "hosts", dirs_exist_ok=True)

@@ -10,7 +10,6 @@ import shutil
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
-from importlib import metadata
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
@@ -50,14 +49,14 @@ _START_S = 180
 
 
 def plugin_jar(kind: str) -> Path:
-    """Flink's plugin ``hadoop`` or ``presto``, which Maven fetches at the first call."""
-    version = metadata.version("apache-flink")
+    """Flink's plugin ``native``, ``hadoop`` or ``presto``, which Maven fetches at the first call."""
+    pom = (_CHECKOUT / "java" / "pom.xml").read_text(encoding="utf-8")
+    (version,) = re.findall(r"<flink\.extras\.version>(.+?)<", pom)
     jar = _CACHE / "flink-plugins" / f"flink-s3-fs-{kind}-{version}.jar"
     jar.parent.mkdir(parents=True, exist_ok=True)
     with (jar.parent / "lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)  # several groups of tests run at once
         if not jar.exists():
-            pom = (_CHECKOUT / "java" / "pom.xml").read_text(encoding="utf-8")
             (copier,) = re.findall(r"<maven\.dependency\.plugin\.version>(.+?)<", pom)
             with TemporaryDirectory(dir=jar.parent) as draft:
                 done = subprocess.run(
@@ -127,6 +126,9 @@ class S3Server:
             "execution.checkpointing.savepoint-dir": self.uri("savepoints", scheme),
             "s3.endpoint": self.endpoint,
             "s3.endpoint.region": REGION,
+            "s3.region": REGION,
+            "s3.chunked-encoding.enabled": "false",
+            "s3.checksum-validation.enabled": "false",
             "s3.path.style.access": "true",
             "security.delegation.tokens.enabled": "false",  # their provider would ask Amazon's token service
         }

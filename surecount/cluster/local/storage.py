@@ -16,6 +16,12 @@ from surecount.cluster.local.prerequisites import check_path
 from surecount.errors import SurecountError
 
 _PLUGINS_VARIABLE = "FLINK_PLUGINS_DIR"
+_FOR_OTHER_STORES = {
+    "s3.path.style.access": "true",
+    "s3.chunked-encoding.enabled": "false",
+    "s3.checksum-validation.enabled": "false",
+}
+"""Most stores other than Amazon's lack its host names for buckets, and its extensions."""
 _SUBFOLDERS = {CHECKPOINT_DIR: "checkpoints", SAVEPOINT_DIR: "savepoints"}
 
 
@@ -63,9 +69,9 @@ class Storage:
             return {}
         settings = {"security.delegation.tokens.enabled": "false"}  # each process has the keys itself
         if endpoint := s3.endpoint(os.environ):
-            settings |= {"s3.endpoint": endpoint, "s3.path.style.access": "true"}
+            settings |= {"s3.endpoint": endpoint, **_FOR_OTHER_STORES}
         if region := s3.region(os.environ):
-            settings["s3.endpoint.region"] = region
+            settings["s3.region"] = region
         return settings
 
     def variables(self) -> dict[str, str]:

@@ -90,7 +90,7 @@ def s3(tmp_path: Path) -> Iterator[S3Server]:
 def cluster(tmp_path: Path, s3: S3Server, monkeypatch: pytest.MonkeyPatch) -> Iterator[StockFlink]:
     for name in [name for name in os.environ if name.startswith("FLINK_")]:
         monkeypatch.delenv(name)
-    with stock_flink(tmp_path / "flink", settings=s3.flink_settings(), plugins=[plugin_jar("hadoop")]) as running:
+    with stock_flink(tmp_path / "flink", settings=s3.flink_settings(), plugins=[plugin_jar("native")]) as running:
         yield running
 
 

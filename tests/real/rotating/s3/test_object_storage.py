@@ -17,11 +17,13 @@ from surecount.cluster.flink.run_ledger import LEDGER
 from surecount.cluster.flink.snapshots import CHECKPOINT_DIR, SAVEPOINT_DIR, maker, read
 from surecount.cluster.flink.storage import Folder
 from surecount.cluster.local import flink as local_flink
+from surecount.cluster.local import prerequisites
 from surecount.cluster.local.stack import Stack
 from surecount.errors import SurecountError
 from surecount.history.ledger import history
 from surecount.operate.doctor.storage_rules import ask_checkpoints
 from surecount.operate.lifecycle import backup as backups
+from tests.released.tools import java_17
 from tests.support.commands import run_command, run_for, run_json
 from tests.support.pipelines import PIPELINE, Load, Running, changed, life_of, running_stack
 from tests.support.s3 import OPERATOR, READER, S3Server, needs_s3, s3_server
@@ -59,6 +61,9 @@ def stack(s3: S3Server, tmp_path_factory: pytest.TempPathFactory, request: pytes
         patch.setattr(
             local_flink, "_flink_variables", lambda *a: own_variables(*a) | {"FLINK_PLUGINS_DIR": str(plugins)}
         )
+        # Both plugins fail on Java 25.
+        patch.setattr(prerequisites, "JAVA_VERSION", 17)
+        patch.setenv("JAVA_HOME", str(java_17()))
         with running_stack(running, request):
             patch.undo()
             yield running
