@@ -1,20 +1,12 @@
 # One image for every role: broker, zookeeper, jobmanager, taskmanager, surecount. See docs/guides/applications.md.
 # What is inside has its versions in requirements.lock and java/pom.xml; here are those of Python and Java only.
 # These tags move. `make images` writes what they are now, by digest, into deploy/images.env, for builds to use.
-ARG MAVEN_IMAGE=maven:3-eclipse-temurin-17
-ARG JAVA_IMAGE=eclipse-temurin:17-jre
-ARG PYTHON_BUILD_IMAGE=python:3.11
-ARG PYTHON_IMAGE=python:3.11-slim
+ARG MAVEN_IMAGE=maven:3.10-eclipse-temurin-25
+ARG JAVA_IMAGE=eclipse-temurin:25-jre
+ARG PYTHON_BUILD_IMAGE=python:3.14
+ARG PYTHON_IMAGE=python:3.14-slim
 
 FROM ${JAVA_IMAGE} AS java
-
-FROM ${MAVEN_IMAGE} AS jars
-WORKDIR /opt/surecount
-COPY java java
-COPY surecount/_util/private_parts.txt surecount/_util/
-# `make test-all` runs the tests of the jar. A JRE lacks jcmd, which writes the class archives.
-RUN mvn --batch-mode --quiet --file java/pom.xml -Dmaven.test.skip=true package \
-    && jlink --add-modules jdk.jcmd --output /opt/jcmd
 
 # The whole Python image, for its compiler: one of the locked packages comes as source.
 FROM ${PYTHON_BUILD_IMAGE} AS packages
@@ -22,7 +14,17 @@ WORKDIR /opt/surecount
 COPY requirements.lock ./
 # At the path where it will be used: a virtual environment cannot be moved.
 RUN python -m venv .venv \
-    && .venv/bin/pip install --no-cache-dir --disable-pip-version-check --require-hashes -r requirements.lock
+    && .venv/bin/pip install --no-cache-dir --disable-pip-version-check --no-deps --require-hashes -r requirements.lock
+
+FROM ${MAVEN_IMAGE} AS jars
+WORKDIR /opt/surecount
+COPY java java
+COPY surecount/_util/private_parts.txt surecount/_util/
+# `make test-all` runs the tests of the jar. A JRE lacks jcmd, which writes the class archives.
+COPY --from=packages /opt/surecount/.venv/lib lib
+RUN mvn --batch-mode --quiet --file java/pom.xml -Dmaven.test.skip=true package \
+        -Dflink.home="$(echo "$PWD"/lib/python*/site-packages/pyflink)" \
+    && jlink --add-modules jdk.jcmd --output /opt/jcmd
 
 FROM ${PYTHON_IMAGE} AS runtime
 # A number, so that Kubernetes can tell that it is not root. The folders are made here for their owner: a volume that

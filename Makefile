@@ -1,5 +1,5 @@
 # `make demo` and `make test` do all their own set-up. ARGS="…" passes options on.
-PYTHON ?= python3
+PYTHON ?= python$(shell cat .python-version)
 VENV := .venv
 BIN := $(VENV)/bin
 ARGS ?=
@@ -89,13 +89,13 @@ lint: $(TOOLS) ## ruff, mypy, and which folder may import which
 	@$(BIN)/mypy
 	@$(BIN)/lint-imports --no-cache --no-logo
 
-LOCK := $(BIN)/pip-compile --quiet --generate-hashes --allow-unsafe --strip-extras --no-emit-index-url \
-	--no-emit-find-links --no-emit-trusted-host --no-annotate --no-header
+LOCK := $(BIN)/uv pip compile --quiet --system-certs --generate-hashes --no-annotate --no-header $(ARGS)
 
-lock: ## pin what pyproject.toml asks for, with hashes: for production, and with what developing needs
+lock: ## pin what pyproject.toml asks for, with hashes, for production and for developing; ARGS=--upgrade
 	@$(LOCK) --output-file requirements.lock pyproject.toml
 	@$(LOCK) --extra dev --constraint requirements.lock --output-file requirements-dev.lock pyproject.toml
 	@$(LOCK) --output-file deploy/installer.lock deploy/installer.in
+	@$(LOCK) --output-file docs/requirements.lock docs/requirements.in
 
 images: ## pin base images and those of monitoring by digest, in deploy/images.env; asks their registry with docker
 	@sed -n -e 's/^ARG \([A-Z_]*_IMAGE\)=\(.*\)/\1 \2/p' -e 's/^ *image: $${\([A-Z_]*_IMAGE\):-\(.*\)}$$/\1 \2/p' \
@@ -108,8 +108,8 @@ clean: ## remove what set-up made
 	rm -rf $(VENV) $(VENV)-docs java/target build dist
 
 $(VENV)/pyvenv.cfg:
-	@$(PYTHON) -c 'import sys; sys.exit(not (3, 11) <= sys.version_info[:2] < (3, 13))' 2>/dev/null || \
-		{ echo "surecount needs Python 3.11 or 3.12 as $(PYTHON); name another: make PYTHON=python3.11 …" >&2; exit 2; }
+	@$(PYTHON) -c 'import sys; sys.exit(not (3, 13) <= sys.version_info[:2] < (3, 15))' 2>/dev/null || \
+		{ echo "surecount needs Python 3.14 or 3.13 as $(PYTHON); name another: make PYTHON=python3.13 …" >&2; exit 2; }
 	@$(CHECK_MACHINE)
 	@echo "making $(VENV) …"
 	@$(PYTHON) -m venv $(VENV) || { rm -f $@; exit 2; }
@@ -118,28 +118,29 @@ $(PACKAGES): requirements.lock pyproject.toml | $(VENV)/pyvenv.cfg
 	@# An archive of the source may lack these two links.
 	@for name in jobs udfs; do test -d surecount/$$name || ln -sfn ../$$name surecount/$$name; done
 	@echo "installing Flink, Beam and the other locked packages into $(VENV) …"
-	@$(INSTALL) --require-hashes -r requirements.lock
+	@$(INSTALL) --no-deps --require-hashes -r requirements.lock
 	@# Setuptools warns of every editable install. The jars have their own rule, so `make lint` needs no Java.
 	@PYTHONWARNINGS=ignore $(INSTALL) --no-deps --no-build-isolation --config-settings jars=skip --editable .
 	@touch $@
 
 $(TOOLS): requirements-dev.lock $(PACKAGES)
 	@echo "installing pytest, the linters and the other tools for developing …"
-	@$(INSTALL) --require-hashes -r requirements-dev.lock
+	@$(INSTALL) --no-deps --require-hashes -r requirements-dev.lock
 	@touch $@
 
 $(VENV)-docs/.installed: docs/requirements.lock
 	@echo "installing the locked packages of the docs site into $(VENV)-docs …"
 	@$(PYTHON) -m venv $(VENV)-docs
-	@$(VENV)-docs/bin/python deploy/install.py --require-hashes -r docs/requirements.lock
+	@$(VENV)-docs/bin/python deploy/install.py --no-deps --require-hashes -r docs/requirements.lock
 	@touch $@
 
 # The tests are compiled, since the unit tests use their classes. `make test-all ARGS=no_server` runs them.
-$(JARS): java/pom.xml $(shell find java/src -name '*.java') surecount/_util/private_parts.txt | $(VENV)/pyvenv.cfg
+$(JARS): java/pom.xml $(shell find java/src -name '*.java') surecount/_util/private_parts.txt | $(PACKAGES)
 	@$(PYTHON) deploy/wheel/jars.py
 	@echo "fetching Kafka and the connector with Maven, and building our own jar …"
 	@rm -rf java/target
-	@MAVEN_OPTS="-XX:TieredStopAtLevel=1 $$MAVEN_OPTS" mvn --batch-mode --quiet --file java/pom.xml -DskipTests package
+	@MAVEN_OPTS="-XX:TieredStopAtLevel=1 $$MAVEN_OPTS" mvn --batch-mode --quiet --file java/pom.xml -DskipTests package \
+		-Dflink.home="$$(echo $(CURDIR)/$(VENV)/lib/python*/site-packages/pyflink)"
 	@touch $@
 
 $(ARCHIVES): $(PACKAGES) $(JARS) surecount/operate/lifecycle/class_archive.py surecount/cluster/local/client/flink

@@ -2,12 +2,14 @@
 <!--
   Builds surecount's jar, and fetches the jars that the apache-flink wheel lacks. All JVM versions are set here.
 
-    mvn -B -q -f java/pom.xml package
+    mvn -B -q -f java/pom.xml package -Dflink.home=FOLDER
+
+  FOLDER is the Python package pyflink, which has Flink's own jars.
 
   target/broker/   a Kafka broker with its dependencies, for local stacks and tests
   target/flink/    jars that every Flink process and the client need besides the wheel's lib/: surecount's own (src/),
-                   Flink's Kafka connector, the zstd library that the connector lacks, and a newer log4j
-  target/plugins/  Flink's plugin for S3, for the Flink that `surecount serve` runs
+                   Flink's Kafka connector, and the zstd library that the connector lacks
+  target/plugins/  Flink's plugin for S3, for the Flink that `surecount serve` runs. Hadoop's fails on Java 25
 -->
 <project xmlns="http://maven.apache.org/POM/4.0.0"
          xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance"
@@ -18,26 +20,29 @@
   <artifactId>surecount-flink</artifactId>
   <!-- The layout version of the bytes that Java and Python exchange (RecordBatchLayout.VERSION), then a revision.
        Raise the revision, also in surecount/cluster/flink/job_jars.py, when jobs rely on something new in the jar. -->
-  <version>7.2</version>
+  <version>7.3</version>
 
   <properties>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
+    <!-- The jar travels with a job to its cluster, and Flink's own images have Java 17. -->
     <maven.compiler.release>17</maven.compiler.release>
-    <kafka.version>4.2.0</kafka.version>
+    <kafka.version>4.4.0</kafka.version>
     <kafka.scala.version>2.13</kafka.scala.version>
-    <!-- The version of the apache-flink wheel, whose flink-dist contains these classes. -->
-    <flink.version>2.3.0</flink.version>
+    <!-- The version of the apache-flink package. -->
+    <flink.version>2.4.0</flink.version>
+    <!-- Of the jars that the package lacks: the test harness and the plugin for S3. -->
+    <flink.extras.version>2.3.0</flink.extras.version>
     <!-- The part after the dash is the oldest Flink that the connector supports. -->
-    <flink.connector.kafka.version>5.0.0-2.2</flink.connector.kafka.version>
-    <!-- The version with which this Kafka client was built. The connector does not relocate its package. -->
-    <zstd.version>1.5.6-10</zstd.version>
-    <log4j.version>2.25.4</log4j.version>
-    <junit.version>5.11.4</junit.version>
-    <maven.compiler.plugin.version>3.14.0</maven.compiler.plugin.version>
-    <maven.dependency.plugin.version>3.8.1</maven.dependency.plugin.version>
-    <maven.jar.plugin.version>3.4.2</maven.jar.plugin.version>
-    <maven.resources.plugin.version>3.3.1</maven.resources.plugin.version>
-    <maven.surefire.plugin.version>3.5.3</maven.surefire.plugin.version>
+    <flink.connector.kafka.version>5.1.0-2.3</flink.connector.kafka.version>
+    <!-- The version with which the broker was built. The connector's client uses it, too. -->
+    <zstd.version>1.5.7-17</zstd.version>
+    <log4j.version>2.26.1</log4j.version>
+    <junit.version>6.1.3</junit.version>
+    <maven.compiler.plugin.version>3.16.0</maven.compiler.plugin.version>
+    <maven.dependency.plugin.version>3.11.0</maven.dependency.plugin.version>
+    <maven.jar.plugin.version>3.5.1</maven.jar.plugin.version>
+    <maven.resources.plugin.version>3.5.0</maven.resources.plugin.version>
+    <maven.surefire.plugin.version>3.7.0</maven.surefire.plugin.version>
   </properties>
 
   <dependencyManagement>
@@ -79,66 +84,33 @@
       <version>${flink.connector.kafka.version}</version>
       <scope>provided</scope>
     </dependency>
+    <!-- The very jars that the jobs run on. They contain their dependencies. -->
     <dependency>
       <groupId>org.apache.flink</groupId>
-      <artifactId>flink-streaming-java</artifactId>
+      <artifactId>flink-dist</artifactId>
       <version>${flink.version}</version>
-      <scope>provided</scope>
-      <!-- Flink's versions of these would replace the broker's. -->
-      <exclusions>
-        <exclusion>
-          <groupId>org.apache.commons</groupId>
-          <artifactId>commons-lang3</artifactId>
-        </exclusion>
-        <exclusion>
-          <groupId>org.javassist</groupId>
-          <artifactId>javassist</artifactId>
-        </exclusion>
-      </exclusions>
+      <scope>system</scope>
+      <systemPath>${flink.home}/lib/flink-dist-${flink.version}.jar</systemPath>
     </dependency>
-    <dependency>
-      <groupId>org.apache.flink</groupId>
-      <artifactId>flink-connector-base</artifactId>
-      <version>${flink.version}</version>
-      <scope>provided</scope>
-    </dependency>
-    <dependency>
-      <groupId>org.apache.flink</groupId>
-      <artifactId>flink-statebackend-rocksdb</artifactId>
-      <version>${flink.version}</version>
-      <scope>provided</scope>
-    </dependency>
-    <!-- InternalsTest looks for the parts that a job's main() uses. -->
-    <dependency>
-      <groupId>org.apache.flink</groupId>
-      <artifactId>flink-clients</artifactId>
-      <version>${flink.version}</version>
-      <scope>test</scope>
-      <exclusions>
-        <exclusion>
-          <groupId>*</groupId>
-          <artifactId>*</artifactId>
-        </exclusion>
-      </exclusions>
-    </dependency>
-    <!-- The jar contains its dependencies. -->
     <dependency>
       <groupId>org.apache.flink</groupId>
       <artifactId>flink-python</artifactId>
       <version>${flink.version}</version>
-      <scope>provided</scope>
-      <exclusions>
-        <exclusion>
-          <groupId>*</groupId>
-          <artifactId>*</artifactId>
-        </exclusion>
-      </exclusions>
+      <scope>system</scope>
+      <systemPath>${flink.home}/opt/flink-python-${flink.version}.jar</systemPath>
+    </dependency>
+    <dependency>
+      <groupId>org.apache.flink</groupId>
+      <artifactId>flink-table-api-java-uber</artifactId>
+      <version>${flink.version}</version>
+      <scope>system</scope>
+      <systemPath>${flink.home}/lib/flink-table-api-java-uber-${flink.version}.jar</systemPath>
     </dependency>
     <!-- Flink's test harness for operators. Its dependencies are listed above. -->
     <dependency>
       <groupId>org.apache.flink</groupId>
       <artifactId>flink-runtime</artifactId>
-      <version>${flink.version}</version>
+      <version>${flink.extras.version}</version>
       <type>test-jar</type>
       <scope>test</scope>
       <exclusions>
@@ -151,7 +123,7 @@
     <dependency>
       <groupId>org.apache.flink</groupId>
       <artifactId>flink-test-utils-junit</artifactId>
-      <version>${flink.version}</version>
+      <version>${flink.extras.version}</version>
       <scope>test</scope>
       <exclusions>
         <exclusion>
@@ -159,12 +131,6 @@
           <artifactId>*</artifactId>
         </exclusion>
       </exclusions>
-    </dependency>
-    <dependency>
-      <groupId>org.apache.flink</groupId>
-      <artifactId>flink-table-common</artifactId>
-      <version>${flink.version}</version>
-      <scope>test</scope>
     </dependency>
     <dependency>
       <groupId>org.junit.jupiter</groupId>
@@ -200,7 +166,8 @@
           <proc>none</proc>
           <showWarnings>true</showWarnings>
           <compilerArgs>
-            <arg>-Xlint:all</arg>
+            <!-- Beam's copy of gRPC names annotations that no jar has. -->
+            <arg>-Xlint:all,-classfile</arg>
           </compilerArgs>
         </configuration>
       </plugin>
@@ -254,31 +221,6 @@
                   <artifactId>zstd-jni</artifactId>
                   <version>${zstd.version}</version>
                 </artifactItem>
-                <artifactItem>
-                  <groupId>org.apache.logging.log4j</groupId>
-                  <artifactId>log4j-1.2-api</artifactId>
-                  <version>${log4j.version}</version>
-                </artifactItem>
-                <artifactItem>
-                  <groupId>org.apache.logging.log4j</groupId>
-                  <artifactId>log4j-api</artifactId>
-                  <version>${log4j.version}</version>
-                </artifactItem>
-                <artifactItem>
-                  <groupId>org.apache.logging.log4j</groupId>
-                  <artifactId>log4j-core</artifactId>
-                  <version>${log4j.version}</version>
-                </artifactItem>
-                <artifactItem>
-                  <groupId>org.apache.logging.log4j</groupId>
-                  <artifactId>log4j-layout-template-json</artifactId>
-                  <version>${log4j.version}</version>
-                </artifactItem>
-                <artifactItem>
-                  <groupId>org.apache.logging.log4j</groupId>
-                  <artifactId>log4j-slf4j-impl</artifactId>
-                  <version>${log4j.version}</version>
-                </artifactItem>
               </artifactItems>
               <outputDirectory>${project.build.directory}/flink</outputDirectory>
             </configuration>
@@ -291,11 +233,11 @@
               <artifactItems>
                 <artifactItem>
                   <groupId>org.apache.flink</groupId>
-                  <artifactId>flink-s3-fs-hadoop</artifactId>
-                  <version>${flink.version}</version>
+                  <artifactId>flink-s3-fs-native</artifactId>
+                  <version>${flink.extras.version}</version>
                 </artifactItem>
               </artifactItems>
-              <outputDirectory>${project.build.directory}/plugins/s3-fs-hadoop</outputDirectory>
+              <outputDirectory>${project.build.directory}/plugins/s3-fs-native</outputDirectory>
             </configuration>
           </execution>
         </executions>

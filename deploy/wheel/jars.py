@@ -5,10 +5,12 @@ It runs before anything is installed, so it imports only those modules of sureco
 
 from __future__ import annotations
 
+import importlib.metadata
 import shutil
 import subprocess
 import sys
 import tempfile
+import tomllib
 from pathlib import Path
 
 PROJECT = Path(__file__).resolve().parents[2]
@@ -19,6 +21,7 @@ from surecount.errors import SurecountError  # noqa: E402
 
 FOLDERS = ("broker", "flink")
 """The folders of ``java/target`` that surecount needs to run."""
+_FLINK_JARS = "apache-flink-libraries"
 _JAVA = PROJECT / "java"
 _PRIVATE_PARTS = PROJECT / "surecount" / "_util" / "private_parts.txt"
 """The jar has a copy of this list."""
@@ -36,6 +39,13 @@ def check_tools(*, in_place: bool = False) -> None:
         sys.exit(f"surecount cannot build its jars, because {error.message}: {error.hint}.")
 
 
+def flink_requirement() -> str:
+    """The package with Flink's jars, which ours is compiled against."""
+    dependencies = tomllib.loads((PROJECT / "pyproject.toml").read_text(encoding="utf-8"))["project"]["dependencies"]
+    (version,) = (one.partition("==")[2] for one in dependencies if one.startswith("apache-flink=="))
+    return f"{_FLINK_JARS}=={version}"
+
+
 def build(target: Path) -> None:
     """Write the :data:`FOLDERS` into ``target``. Maven works on a copy of the sources, and runs no tests."""
     check_tools()
@@ -45,6 +55,7 @@ def build(target: Path) -> None:
         Path(folder, "surecount", "_util").mkdir(parents=True)
         shutil.copy(_PRIVATE_PARTS, Path(folder, "surecount", "_util"))
         command = ["mvn", "--batch-mode", "--quiet", "--strict-checksums", "-Dmaven.test.skip=true", "package"]
+        command.append(f"-Dflink.home={importlib.metadata.distribution(_FLINK_JARS).locate_file('pyflink')}")
         if subprocess.run(command, cwd=java, check=False).returncode != 0:
             sys.exit(
                 "surecount cannot build its jars, because Maven failed with the errors above: if it reaches no "

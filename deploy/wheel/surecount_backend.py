@@ -32,7 +32,12 @@ prepare_metadata_for_build_editable = build_meta.prepare_metadata_for_build_edit
 def get_requires_for_build_wheel(config_settings: Settings = None) -> list[str]:  # noqa: ARG001
     """Check for Java and Maven. Installers call this first, before they download hundreds of MB of dependencies."""
     jars.check_tools()
-    return []
+    return [jars.flink_requirement()]
+
+
+def get_requires_for_build_editable(config_settings: Settings = None) -> list[str]:
+    """As for a wheel, unless the jars are skipped."""
+    return [] if (config_settings or {}).get("jars") == "skip" else get_requires_for_build_wheel()
 
 
 def build_wheel(wheel_directory: str, config_settings: Settings = None, metadata_directory: str | None = None) -> str:  # noqa: ARG001

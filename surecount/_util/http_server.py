@@ -202,7 +202,7 @@ class _Protocol(HttpToolsProtocol):
         self._is_whole()
         super().connection_lost(exc)
 
-    def data_received(self, data: bytes) -> None:
+    def data_received(self, data: bytes | memoryview) -> None:
         """Parse what has arrived. Close the connection if it is not HTTP/1, or if a head becomes too large."""
         self._unset_keepalive_if_required()
         self._head_bytes += len(data)

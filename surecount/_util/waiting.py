@@ -3,19 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TypeVar
 
 from surecount._util import clock
 from surecount.errors import SurecountError
-
-T = TypeVar("T")
 
 
 class WaitTimeoutError(SurecountError, TimeoutError):
     """The deadline passed. The message names the condition and the last value seen."""
 
 
-def wait_until(
+def wait_until[T](
     condition: Callable[[], T],
     timeout_s: float,
     what: str,

@@ -51,7 +51,7 @@ def limit_memory(context: RuntimeContext) -> None:
     LIMIT.set(int(context.get_job_parameter(MEMORY, "0")))
 
 
-def names_limit(process: Process[P]) -> Process[P]:
+def names_limit[**P](process: Process[P]) -> Process[P]:
     """Let a method that runs out of memory raise an error that names the limit.
 
     The error fails the job. ``surecount status`` and ``doctor`` show its text as the cause.

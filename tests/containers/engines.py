@@ -122,7 +122,7 @@ def _configured(folder: Path) -> dict[str, str]:
 def _build_on_stand_ins(podman: Engine) -> None:
     if podman.run("podman", "image", "exists", "localhost/debian", codes=(0, 1)).returncode:
         with tempfile.TemporaryDirectory() as folder:
-            podman.run("mmdebstrap", "--quiet", "--variant=minbase", "bookworm", f"{folder}/debian.tar")
+            podman.run("mmdebstrap", "--quiet", "--variant=minbase", "trixie", f"{folder}/debian.tar")
             podman.run("podman", "import", f"{folder}/debian.tar", "localhost/debian")
     for target in (*_BASES.values(), *_SERVERS.values()):
         podman.build(f"localhost/{target}", "--target", target, "--file", _STAND_INS, _STAND_INS.parent)

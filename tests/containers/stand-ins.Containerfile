@@ -13,17 +13,17 @@ FROM python AS python-build
 RUN apt-get install python3-venv python3-dev gcc g++
 
 FROM base AS maven
-RUN apt-get install openjdk-17-jdk-headless maven
+RUN apt-get install openjdk-25-jdk-headless maven
 
 # Like Temurin's JRE: no compiler and no tools, but an archive of its own classes, on which ours build.
 FROM maven AS java
-RUN tools='attach|compiler|editpad|hotspot|internal\.(ed|jvmstat|le|opt)|jartool|javadoc|jcmd|jconsole|jdeps|jdi|jlink|jpackage|jshell|jstatd|random' \
+RUN tools='attach|compiler|editpad|hotspot|internal\.(ed|jvmstat|le|opt)|jartool|javadoc|jcmd|jconsole|jdeps|jdi|jlink|jpackage|jshell|jstatd' \
     && modules=$(java --list-modules | cut -d@ -f1 | grep -vE "jdk\.($tools)" | paste -sd,) \
     && jlink --output /opt/java/openjdk --add-modules "$modules" \
     && /opt/java/openjdk/bin/java -Xshare:dump
 
 FROM base AS postgres
-ENV PGDATA=/var/lib/postgresql/data PATH=/usr/lib/postgresql/15/bin:$PATH
+ENV PGDATA=/var/lib/postgresql/data PATH=/usr/lib/postgresql/17/bin:$PATH
 RUN apt-get install postgresql && rm -r /var/lib/postgresql/* && install -d -o postgres -m 700 $PGDATA
 STOPSIGNAL SIGINT
 CMD ["sh", "-ec", "test -s $PGDATA/PG_VERSION || { initdb -U $POSTGRES_USER --pwfile=$POSTGRES_PASSWORD_FILE $POSTGRES_INITDB_ARGS; echo host all all all scram-sha-256 >>$PGDATA/pg_hba.conf; echo create database $POSTGRES_USER | postgres --single postgres; }; exec postgres -h '*'"]

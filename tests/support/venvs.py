@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
+import tomllib
 from collections.abc import Iterator
 from importlib import metadata
 from pathlib import Path
@@ -16,6 +17,8 @@ from surecount.cli.step_log import LINE
 from tests.support.environment import LESS_CPU
 
 _COMMAND_S = 300
+_OF_LOCKS = tomllib.loads((PROJECT / "pyproject.toml").read_text())["tool"]["uv"]
+_OVERRIDES = {one.name: one for one in map(Requirement, _OF_LOCKS["override-dependencies"])}
 
 
 def run(*command: str | Path, cwd: Path) -> str:
@@ -42,8 +45,9 @@ def _dependencies(distribution: metadata.Distribution) -> Iterator[metadata.Dist
     waiting, seen = [(distribution, "")], set()
     while waiting:
         parent, extra = waiting.pop()
-        for requirement in map(Requirement, parent.requires or ()):
-            if requirement.marker and not requirement.marker.evaluate({"extra": extra}):
+        for declared in map(Requirement, parent.requires or ()):
+            requirement = _OVERRIDES.get(declared.name, declared)
+            if any(one.marker and not one.marker.evaluate({"extra": extra}) for one in (declared, requirement)):
                 continue
             package = metadata.distribution(requirement.name)
             assert requirement.specifier.contains(package.version, prereleases=True), (requirement, package.version)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import platform
 import tempfile
-from importlib import metadata
 from pathlib import Path
 from zipfile import ZipFile
 
@@ -12,20 +11,21 @@ from benchmarks.binary_layouts import SCHEMAS
 from benchmarks.peers.programs import run, stale
 
 _CACHE = Path(__file__).parents[3] / ".cache" / "flink-formats"
+_FORMATS = "2.3.0"
+"""The version of Flink's jars for formats, like ``flink.extras.version`` in java/pom.xml."""
 _PROTOBUF = "4.32.1"
 """The version that Flink's format is built with."""
 
 
 def jars(shape: str) -> list[Path]:
     """Return the jars that a job needs for a shape. Raises SurecountError."""
-    flink = metadata.version("apache-flink")
     if shape == "avro":
-        return [_fetched("org.apache.flink", "flink-sql-avro", flink)]
+        return [_fetched("org.apache.flink", "flink-sql-avro", _FORMATS)]
     if shape != "protobuf":
         return []
     # flink-sql-protobuf renames Google's packages, so that generated classes do not fit it.
     library = _fetched("com.google.protobuf", "protobuf-java", _PROTOBUF)
-    return [_fetched("org.apache.flink", "flink-protobuf", flink), library, _messages(library)]
+    return [_fetched("org.apache.flink", "flink-protobuf", _FORMATS), library, _messages(library)]
 
 
 def _fetched(group: str, name: str, version: str, kind: str = "jar", classifier: str = "") -> Path:

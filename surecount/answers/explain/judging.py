@@ -128,7 +128,7 @@ class Judge:
     def verdicts(self, batch: Batch, aggregates: Collection[str] | None) -> list[Verdict]:
         """The verdict on each record, with the events of some aggregates, or of all."""
         judged = batch.judged(self.truth)
-        accepted, ids = judged.wanted.any(axis=0).tolist(), self.ids(batch, judged)
+        accepted, ids = judged.accepted.tolist(), self.ids(batch, judged)
         verdicts = [Verdict([], [], judged.rejected.get(row), accepted[row], ids[row]) for row in range(len(ids))]
         for plan in (plan for name, plan in self.plans.items() if aggregates is None or name in aggregates):
             for row, event in self._events(judged, plan, plan.number, with_values=True):
@@ -178,7 +178,7 @@ class Judge:
 def _ids_of(judged: Judged, spec: Spec) -> list[EventId | None]:
     if not spec.event_id:
         return [None] * len(judged.times)
-    rows = zip(judged.wanted.any(axis=0).tolist(), *(judged.columns[field] for field in spec.event_id), strict=True)
+    rows = zip(judged.accepted.tolist(), *(judged.columns[field] for field in spec.event_id), strict=True)
     return [tuple(map(_text, values)) if is_accepted else None for is_accepted, *values in rows]
 
 

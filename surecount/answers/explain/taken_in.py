@@ -38,7 +38,7 @@ def taken_in(
     for runs in KafkaLog(pipeline.kafka).scan(ranges, on_progress):
         for number, part in (pair for run in runs for pair in judges.first_at.split(run)):
             batch = collector.batch(part.messages)
-            was_refused = ~batch.judged(judges.first[number].truth).wanted.any(axis=0)
+            was_refused = ~batch.judged(judges.first[number].truth).accepted
             if was_refused.any():
                 batch = batch.only(np.flatnonzero(was_refused).tolist())
                 if rows := [row for row, _, _ in _counted(present, batch, spans)]:
@@ -59,7 +59,7 @@ def refused_earlier(
             refused = messages
             for judge in (judges.first[number], engines.first[number]):
                 if refused:
-                    refused = [*compress(refused, ~collector.batch(refused).judged(judge.truth).wanted.any(axis=0))]
+                    refused = [*compress(refused, ~collector.batch(refused).judged(judge.truth).accepted)]
             yield at, np.array([*map(offset_of, refused)], np.int64)
 
 

@@ -129,7 +129,7 @@ class TableRights:
 
 def of_tables(connection: Connection, schema: str, names: Collection[str]) -> dict[str, TableRights]:
     """The rights on those of some tables that exist, by name."""
-    has_row_filters = (connection.dialect.server_version_info or (0,))[0] >= _ROW_FILTERS_SINCE
+    has_row_filters = int((connection.dialect.server_version_info or (0,))[0]) >= _ROW_FILTERS_SINCE
     published_part = _PUBLISHED_PART if has_row_filters else "''"
     grants = _by_table(connection, _GRANTS, schema, Grant)
     policies = _by_table(connection, _POLICIES, schema, Policy)

@@ -245,7 +245,10 @@ def _covered(snapshot: Snapshot, query: Query) -> Range:
     windows, table = Windows.of(query.aggregate), snapshot.tables.all_keys(_entry(snapshot, query))
 
     def moved(bound: str | None) -> str | None:
-        return bound and windows.moved(bound, *snapshot.connection.execute(around(bound, table)).one())
+        if not bound:
+            return bound
+        neighbours: Any = snapshot.connection.execute(around(bound, table)).one()
+        return windows.moved(bound, *neighbours)
 
     return Range(moved(query.since), moved(query.until))
 

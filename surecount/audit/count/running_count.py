@@ -264,7 +264,7 @@ class RunningCount:
             self.take_subtotal(subtotal)
             if self._accounts:
                 self._accounts.sample(several, judged, subtotal.version, 1)
-            counts = judged.wanted.any(axis=0)
+            counts = judged.accepted
             self._advance(several, np.where(counts, judged.times, timestamps), clocks)
             if self._forget == "safely" and any(table.has_sets for table in self._tables):
                 self._watermark.note_input(several, np.where(counts, np.minimum(judged.times, timestamps), NEVER))

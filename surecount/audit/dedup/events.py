@@ -81,7 +81,7 @@ def ids_of(fields: Sequence[Field], judged: Judged, origins: Origins) -> Rows:
     if not fields:
         return rows_of(ID, len(origins), id=origins)
     columns = [judged.columns[field] for field in fields]
-    accepted, ids = judged.wanted.any(axis=0), np.zeros(len(origins), ID)
+    accepted, ids = judged.accepted, np.zeros(len(origins), ID)
     if accepted.all():
         return _digests_of_columns(columns)
     ids[accepted] = _digests_of_columns([[*compress(column, accepted.tolist())] for column in columns])

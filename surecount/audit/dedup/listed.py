@@ -93,7 +93,7 @@ class Listed:
 def drop(judged: Judged, fates: Fates) -> None:
     """Take the accepted records out that the job has not kept, or may not have."""
     if fates.codes.any():
-        accepted = judged.wanted.any(axis=0)
+        accepted = judged.accepted
         for code, reason in _REASONS.items():
             take_out(judged, np.flatnonzero(accepted & (fates.codes == code)).tolist(), reason)
 

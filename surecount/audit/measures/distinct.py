@@ -55,7 +55,7 @@ class _Sides(NamedTuple):
     @property
     def most(self) -> Ints:
         """Each lower bound stands for a value that is not counted."""
-        return np.minimum(self.new + self.unsure, self.values - self.failed - self.bounds)
+        return np.asarray(np.minimum(self.new + self.unsure, self.values - self.failed - self.bounds))
 
     @property
     def lacks_mark(self) -> Mask:

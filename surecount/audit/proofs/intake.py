@@ -121,7 +121,7 @@ class RawIntake:
         envelopes = [*map(self._envelope, origins.tolist(), messages)] if truth.needs_envelopes(messages) else []
         judged = truth.judge_columns([*map(Message.value, messages)], timestamps, envelopes)
         self._note_too_large(run, origins, headers, self._limits[version])
-        accepted, ids = judged.wanted.any(axis=0), ids_of(truth.spec.event_id, judged, origins)
+        accepted, ids = judged.accepted, ids_of(truth.spec.event_id, judged, origins)
         self._markers.note_ids(run, origins, ids["id"])
         if self._copies is not None:
             self._copies.take(version, [run], judged, ids, origins)
@@ -165,7 +165,7 @@ class RawIntake:
             # Ingest has read them, and added headers.
             envelopes = [self._envelope(*pair)._replace(size=0) for pair in zip(origins.tolist(), some, strict=True)]
             judged = truth.judge_columns([*map(Message.value, some)], timestamps_of(some), envelopes)
-            accepted, ids = judged.wanted.any(axis=0), ids_of(truth.spec.event_id, judged, origins)
+            accepted, ids = judged.accepted, ids_of(truth.spec.event_id, judged, origins)
             for name, column in (("id", ids["id"]), ("check", ids["check"]), ("time", judged.times)):
                 early[name][rows[accepted]] = column[accepted]
             if not len(rows := rows[~accepted]):

@@ -67,7 +67,7 @@ def judge(
     judged = Judged(len(values), len(spec.aggregates), reader.kept)
     passed = meet(spec.where, ~doubtful)
     judged.wanted[:] = [meet(aggregate.where, passed) for aggregate in spec.aggregates]
-    counts = judged.wanted.any(axis=0)
+    counts = judged.accepted
     needed: dict[Field, Mask] = {}
     for wanted, needs in zip(judged.wanted, reader.needs_of_each, strict=True):
         for field, slot, is_required in needs:

@@ -36,6 +36,11 @@ class Judged:
         self.events: Judged | None = None
         self.of_events: Ints = np.empty(0, np.int64)
 
+    @property
+    def accepted(self) -> Mask:
+        """Whether each record counts in some aggregate."""
+        return np.asarray(self.wanted.any(axis=0))
+
     @classmethod
     def of_transform(
         cls,
@@ -50,7 +55,7 @@ class Judged:
         made = [*made, (dropped, cls(len(dropped), aggregates, fields))]
         numbers, events = np.concatenate([one for one, _ in made]), cls(0, aggregates, fields)
         events.wanted = np.concatenate([one.wanted for _, one in made], axis=1)
-        events.times = np.where(events.wanted.any(axis=0), np.concatenate([one.times for _, one in made]), NEVER)
+        events.times = np.where(events.accepted, np.concatenate([one.times for _, one in made]), NEVER)
         events.columns = {field: [value for _, one in made for value in one.columns[field]] for field in fields}
         order = np.lexsort((events.times, numbers))
         records = events._taken(order[np.searchsorted(numbers[order], np.arange(size), "right") - 1])

@@ -79,7 +79,7 @@ class Transformer:
         judged = Judged.of_transform(len(records.doubtful), len(spec.aggregates), self._reader.kept, events, rejected)
         counted, ids = judged.counted, dict[int, tuple[Any, ...]]()
         if spec.event_id:
-            rows = np.flatnonzero(counted.wanted.any(axis=0)).tolist()
+            rows = np.flatnonzero(counted.accepted).tolist()
             found = [tuple(counted.columns[field][row] for field in spec.event_id) for row in rows]
             entries = zip(rows, judged.of_events[rows].tolist(), found, strict=True)
             several = [row for row, number, one in entries if ids.setdefault(number, one) != one]

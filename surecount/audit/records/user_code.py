@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from threading import current_thread, main_thread
-from typing import Any, TypeVar
+from typing import Any
 
 from surecount._util import clock, user_modules
 from surecount._util.foreign_text import visible
@@ -13,13 +13,11 @@ from surecount.audit.records.reasons import RejectedError
 from surecount.cluster.kafka.reader import NoAnswerError
 from surecount.errors import Retry, SurecountError
 
-_T = TypeVar("_T")
-
 PATIENCE_S = 20.0
 _FIRST_PAUSE_S, _LONGEST_PAUSE_S = 0.1, 2.0
 
 
-def retried(call: Callable[[], _T]) -> _T:
+def retried[T](call: Callable[[], T]) -> T:
     """Call until it does not raise Retry. After ``PATIENCE_S``, raises NoAnswerError: an outage is no verdict."""
     deadline, pause_s = clock.monotonic() + PATIENCE_S, _FIRST_PAUSE_S
     while True:
@@ -41,7 +39,7 @@ def _gave_up(error: Retry) -> NoAnswerError:
     )
 
 
-def call_user_code(call: Callable[[], _T], *expected: type[Exception], reason: str = reasons.DECODE_FAILED) -> _T:
+def call_user_code[T](call: Callable[[], T], *expected: type[Exception], reason: str = reasons.DECODE_FAILED) -> T:
     """Call a user's code, and reject the record for ``reason`` if it raises. It is called again after Retry.
 
     ``expected`` exceptions pass through. All others become RejectedError, even SystemExit. Only a KeyboardInterrupt in
@@ -49,7 +47,7 @@ def call_user_code(call: Callable[[], _T], *expected: type[Exception], reason: s
     """
     passing: tuple[type[Exception], ...] = (Retry, *expected)
 
-    def guarded() -> _T:
+    def guarded() -> T:
         try:
             return call()
         except passing:

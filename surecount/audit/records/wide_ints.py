@@ -57,7 +57,7 @@ def of_doubles(values: npt.NDArray[np.float64]) -> Digits:
     digits: dict[int, Ints] = {}
     for place in np.unique(places[mantissas != 0]).tolist():
         for at, part in ((place, low), (place + 1, high)):
-            digits[at] = np.where(places == place, part, 0) + digits.get(at, 0)
+            digits[at] = np.add(np.where(places == place, part, 0), digits.get(at, 0))
     return carried(digits)
 
 

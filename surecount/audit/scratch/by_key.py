@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import pickle
 from collections.abc import Callable, Hashable, Iterator
-from typing import IO, Generic, Protocol, Self, TypeVar
+from typing import IO, Protocol, Self
 
 from surecount.audit.scratch.spill import writing
 
@@ -19,11 +19,7 @@ class Joinable(Protocol):
         """Add all that a later one has."""
 
 
-K = TypeVar("K", bound=Hashable)
-V = TypeVar("V", bound=Joinable)
-
-
-class ByKey(Generic[K, V]):
+class ByKey[K: Hashable, V: Joinable]:
     """Holds about ``most`` items, and then a 256th of the keys at a time. Its methods raise SurecountError.
 
     A given ``file`` must be private. Others may append to it, too.

@@ -51,7 +51,7 @@ class PlaneReader:
 
 def steps_of(values: Column) -> U64:
     """The differences between 64-bit values, in zigzag encoding: small ones are small whatever their sign."""
-    steps = np.diff(values.view(np.int64), prepend=0)
+    steps = np.asarray(np.diff(values.view(np.int64), prepend=0), np.int64)
     return np.asarray((steps << 1) ^ (steps >> 63)).view(np.uint64)
 
 

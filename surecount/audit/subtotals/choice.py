@@ -5,7 +5,7 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Collection, Iterable, Sequence
 from itertools import pairwise, starmap
-from typing import NamedTuple, Protocol, TypeVar
+from typing import NamedTuple, Protocol
 
 from surecount.audit.subtotals.file_format import File
 from surecount.cluster.kafka.partition import TopicPartition
@@ -23,9 +23,6 @@ class Ranged(Protocol):
 
     @property
     def ranges(self) -> Ranges: ...
-
-
-R = TypeVar("R", bound=Ranged)
 
 
 class Piece(NamedTuple):
@@ -59,7 +56,9 @@ def gaps(taken: Iterable[Ranged], ranges: Ranges) -> list[Ranges]:
     return [own for own, one in _pairs(taken, ranges, ()) if one is None]
 
 
-def _pairs(files: Iterable[R], ranges: Ranges, open_ended: Collection[TopicPartition]) -> list[tuple[Ranges, R | None]]:
+def _pairs[R: Ranged](
+    files: Iterable[R], ranges: Ranges, open_ended: Collection[TopicPartition]
+) -> list[tuple[Ranges, R | None]]:
     reached = {at: begin for at, (begin, _) in ranges.items()}
     found: list[tuple[Ranges, R | None]] = []
 
@@ -77,13 +76,13 @@ def _pairs(files: Iterable[R], ranges: Ranges, open_ended: Collection[TopicParti
     return found
 
 
-def in_a_row(files: Iterable[R]) -> list[R]:
+def in_a_row[R: Ranged](files: Iterable[R]) -> list[R]:
     """Choose files that follow each other in all partitions. Where writers overlap, the longest chain wins."""
     ordered = sorted(files, key=lambda file: _total(file, _BEGIN))
     return ordered if all(starmap(_precedes, pairwise(ordered))) else _longest_chain(ordered)
 
 
-def _longest_chain(files: Iterable[R]) -> list[R]:
+def _longest_chain[R: Ranged](files: Iterable[R]) -> list[R]:
     chains: dict[_Place, int] = {}
     ranked = []
     for file in sorted(files, key=lambda file: (-_total(file, _BEGIN), file.name)):

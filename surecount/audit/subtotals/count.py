@@ -89,7 +89,7 @@ class Inputs:
         """Count records, version by version. Those that are ``left_out`` count in no window."""
         for version, several, messages, timestamps, judged in self._before_deduplication(runs):
             latest_stamp = max(timestamps)
-            accepted = judged.times[judged.wanted.any(axis=0)]
+            accepted = judged.times[judged.accepted]
             newest_ms = max(latest_stamp, int(accepted.max(initial=NEVER)))
             has_untimed = not (is_kafka_time(min(timestamps)) and is_kafka_time(latest_stamp))
             ids = None
@@ -139,7 +139,7 @@ class Inputs:
             filtered=[events.filtered(plan.number) for _, plan in plans],
             more_events=judged.more_events,
             rejects=(),
-            times=times_of(np.concatenate([events.times[events.wanted.any(axis=0)], judged.times[forgotten]])),
+            times=times_of(np.concatenate([events.times[events.accepted], judged.times[forgotten]])),
             accepted=(),
             uncounted=0,
             newest_ms=NEVER,
@@ -153,7 +153,7 @@ class Inputs:
 
     def timeline(self, version: int, runs: Sequence[Run], timestamps: Sequence[int], judged: Judged) -> Timeline:
         """The timeline of some judged records with these Kafka timestamps."""
-        has_time = judged.wanted.any(axis=0)
+        has_time = judged.accepted
         for row, reason in judged.rejected.items():
             has_time[row] = reason in (COPY, FORGOTTEN, BEYOND_HORIZON)
         untimed = np.flatnonzero(~has_time)

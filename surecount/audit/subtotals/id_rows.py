@@ -85,7 +85,7 @@ class IdRows(NamedTuple):
 
     @property
     def _indexes(self) -> Ints:
-        return (self.rows["position"] >> _BITS).astype(np.int64)
+        return np.asarray(self.rows["position"] >> _BITS).astype(np.int64)
 
     @property
     def _offsets(self) -> U64:
@@ -94,7 +94,7 @@ class IdRows(NamedTuple):
 
 def id_rows(ids: Rows, positions: Origins, judged: Judged, fates: Fates) -> Rows:
     """The rows of some records, from the verdicts before deduplication. They have no digests yet."""
-    is_accepted = judged.wanted.any(axis=0)
+    is_accepted = judged.accepted
     verdicts = np.where(is_accepted, ACCEPTED, FILTERED)
     verdicts[[*judged.rejected]] = INVALID
     return rows_of(

@@ -116,7 +116,7 @@ class Needless:
         for runs in filter(None, map(arrivals.records, self._read(piece.ranges))):
             _, judged = arrivals.judge(truth, runs, messages_of(runs))
             ids = ids_of(self._pipeline.source.id_fields, judged, np.zeros(len(judged.times), np.uint64))["id"]
-            yield ids[judged.wanted.any(axis=0) & (self._begin <= judged.times) & (judged.times < self._end)]
+            yield ids[judged.accepted & (self._begin <= judged.times) & (judged.times < self._end)]
 
     def _may_have(self, file: File, ids: IdSet) -> bool:
         try:

@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 from functools import reduce
-from typing import TypeAlias
 
 import numpy as np
 import pyarrow as pa
@@ -19,7 +18,7 @@ from surecount.audit.records.judged import Judged
 from surecount.audit.records.wide_ints import Ints, Mask
 from surecount.audit.records.windows import Windows
 
-Timeline: TypeAlias = pa.Table
+type Timeline = pa.Table
 
 VERSION = 1
 KEPT = "kept"
@@ -49,7 +48,7 @@ def timeline_of(judged: Judged, times: Ints, pathways: dict[str, Mask], windows:
 
     # 1. The account of each record.
     starts = finest_starts(windows, times)
-    is_kept = judged.wanted.any(axis=0)
+    is_kept = judged.accepted
     is_taken_out = np.zeros(len(times), bool)
     by_reason: dict[str, list[int]] = {}
     for record, reason in judged.rejected.items():
@@ -65,9 +64,7 @@ def timeline_of(judged: Judged, times: Ints, pathways: dict[str, Mask], windows:
     of_events = np.arange(len(times))
     if judged.events is not None:
         of_events = judged.of_events
-        starts = finest_starts(
-            windows, np.where(judged.events.wanted.any(axis=0), judged.events.times, times[of_events])
-        )
+        starts = finest_starts(windows, np.where(judged.events.accepted, judged.events.times, times[of_events]))
         is_earlier = np.flatnonzero(of_events[:-1] == of_events[1:])
         rows.add(MORE_EVENTS, of_events[is_earlier], starts[is_earlier])
 

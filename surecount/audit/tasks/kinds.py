@@ -217,7 +217,7 @@ def cost_of_judging(day: Day, earlier_records: int) -> int:
 
 def _advance(reader: Reader, counted: CountedBatch) -> None:
     """Keep the partitions at about one event time. So a file has few windows."""
-    times = np.where(counted.judged.wanted.any(axis=0), counted.judged.times, counted.timestamps)
+    times = np.where(counted.judged.accepted, counted.judged.times, counted.timestamps)
     first = 0
     for at, messages in counted.runs:
         reader.advance(at, int(times[first + len(messages) // 2]))

@@ -15,10 +15,12 @@ _OF_BEAM = (
     "IllegalStateException: Stream was terminated by error",
     "IllegalStateException: call is closed",
     "IllegalStateException: Runner closed connection",
+    "Python data RPC completed before the worker was closed",
+    "Python data RPC was cancelled",
     "RuntimeError: Channel closed prematurely",
     "grpc._channel._MultiThreadedRendezvous",
 )
-"""What gRPC and Beam raise if a task uses a lost channel before the watch has seen the loss."""
+"""What gRPC, Beam and PyFlink raise if a task uses a lost channel before the watch has seen the loss."""
 
 
 def plain_cause(cause: str) -> str:

@@ -7,13 +7,9 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass
 from functools import wraps
-from typing import ParamSpec, TypeVar
 
 from surecount._util import clock
 from surecount.errors import SurecountError
-
-P = ParamSpec("P")
-T = TypeVar("T")
 
 _FIRST_PAUSE_S, _LONGEST_PAUSE_S = 0.5, 10.0
 
@@ -48,7 +44,7 @@ def waited_for(seconds: float, on_note: Callable[[str], None]) -> Iterator[None]
         _patience.reset(token)
 
 
-def repeatable(request: Callable[P, T]) -> Callable[P, T]:
+def repeatable[**P, T](request: Callable[P, T]) -> Callable[P, T]:
     """Mark a function that :func:`waited_for` may call again after an :class:`OutageError`."""
 
     @wraps(request)

@@ -8,7 +8,7 @@ from concurrent.futures import Future
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial, wraps
-from typing import Any, Concatenate, ParamSpec, TypeVar
+from typing import Any, Concatenate, TypeVar
 
 from confluent_kafka import OFFSET_INVALID, IsolationLevel, KafkaError, KafkaException, TopicCollection
 from confluent_kafka import TopicPartition as ClientPartition
@@ -71,14 +71,13 @@ _NO_ANSWER = (
 )
 _REFUSES_SETTINGS = (KafkaError.POLICY_VIOLATION, KafkaError.INVALID_CONFIG, KafkaError.INVALID_REQUEST)
 T = TypeVar("T")
-P = ParamSpec("P")
 
 
 class MissingError(SurecountError):
     """The topic does not exist."""
 
 
-def _retried(method: Callable[Concatenate[Admin, P], T]) -> Callable[Concatenate[Admin, P], T]:
+def _retried[**P, T](method: Callable[Concatenate[Admin, P], T]) -> Callable[Concatenate[Admin, P], T]:
     """Retry a method of Admin once, with a new client and a longer timeout, if no broker answers.
 
     Right after an outage, a cluster may report an empty list of brokers. A client that receives it cannot recover.
@@ -243,9 +242,10 @@ class Admin:
         wanted = list(names)
         if not wanted:
             return {}
-        return self._call(
+        futures: dict[str, Future[Any]] = self._call(
             lambda: self._client.describe_topics(TopicCollection(wanted), request_timeout=self._timeout_s, **options)
         )
+        return futures
 
     def _described(self, name: str, future: Future[T]) -> T:
         return self._result(future, f"topic {name!r} can't be read", Right("topic", name, ("Describe",)))

@@ -19,7 +19,7 @@ FLINK_CONF = _FILES / "flink-conf"
 EXAMPLES = _FILES / "examples"
 BROKER_JARS = _JARS / "broker"
 FLINK_JARS = _JARS / "flink"
-NEEDED_JARS = ("flink-sql-connector-kafka", "surecount-flink", "zstd-jni", "log4j-core")
+NEEDED_JARS = ("flink-sql-connector-kafka", "surecount-flink", "zstd-jni")
 """Jars that every Flink process needs besides Flink's, named without versions."""
 FLINK_PLUGINS = _JARS / "plugins"
 """Flink's plugin for S3. A wheel lacks it, to stay below the size that package indexes take."""

@@ -17,12 +17,11 @@ from surecount.cluster.local.layout import BROKER_JARS, FLINK_JARS, NEEDED_JARS,
 from surecount.cluster.local.spec import ALERTMANAGER, PROMETHEUS
 from surecount.errors import SurecountError
 
-JAVA_VERSION = 17
-"""The version that the jars are compiled for, and that the image has."""
-_JAVA_VERSIONS = (JAVA_VERSION, 21)
+JAVA_VERSION = 25
+"""The version that builds the jars, runs a local stack and Flink's client, and that the image has."""
 MIN_FREE_BYTES = 1024**3
 
-_INSTALL_JAVA = f"install a JDK {JAVA_VERSION} (Debian: openjdk-{JAVA_VERSION}-jdk) and point JAVA_HOME at it"
+_INSTALL_JAVA = f"install a JDK {JAVA_VERSION} (Debian 13: openjdk-{JAVA_VERSION}-jdk) and point JAVA_HOME at it"
 
 
 def check_prerequisites(*, fetching: bool = False) -> Path:
@@ -70,11 +69,9 @@ def find_java() -> Path:
             raise SurecountError("Java is not installed", _INSTALL_JAVA)
         java = Path(found)
     version = _version_of(java)
-    if version not in _JAVA_VERSIONS:
+    if version != JAVA_VERSION:
         is_now = "of an unknown version" if version is None else f"Java {version}"
-        raise SurecountError(
-            f"{java} is {is_now}; Java {' or '.join(map(str, _JAVA_VERSIONS))} is needed", _INSTALL_JAVA
-        )
+        raise SurecountError(f"{java} is {is_now}; Java {JAVA_VERSION} is needed", _INSTALL_JAVA)
     return java
 
 

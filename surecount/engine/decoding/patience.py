@@ -8,13 +8,10 @@ import os
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
-from typing import TypeVar
 
 from surecount._util import clock
 from surecount.engine.fields import failures
 from surecount.errors import Retry, SurecountError
-
-T = TypeVar("T")
 
 FIRST_PAUSE_S = 0.25
 MAX_PAUSE_S = 10.0
@@ -31,7 +28,7 @@ class WaitedTooLongError(RuntimeError):
     """Its text says why decoding has waited."""
 
 
-def patiently(
+def patiently[T](
     attempt: Callable[[], T], note: Path | None, sleep: Callable[[float], None] = clock.sleep, limit_s: float = math.inf
 ) -> T:
     """Call ``attempt`` until it does not raise Retry, and return its result. Meanwhile the file ``note`` says why.

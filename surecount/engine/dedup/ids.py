@@ -63,7 +63,7 @@ def digests_of(values: pa.Array) -> Digests:
     return digests
 
 
-def buckets_of(ids: Ids, number: int) -> np.ndarray:  # type: ignore[type-arg]
+def buckets_of(ids: Ids, number: int) -> np.ndarray:
     """Return the bucket of each id. It depends on the second word, because a bucket's ids are sorted by the first."""
     return (ids[:, 1] % np.uint64(number)).astype(np.int64)
 

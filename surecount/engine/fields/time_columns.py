@@ -44,7 +44,7 @@ def to_ms(texts: pa.Array, rows: Bools, time: EventTime) -> tuple[Int64s, Bools]
         )
     if "z" in parts:
         seconds -= parts["z"]
-    return seconds * 1000 + parts.get("f", 0), ok
+    return np.add(seconds * 1000, parts.get("f", 0)), ok
 
 
 def from_local(local_ms: Int64s, time: EventTime) -> Int64s:

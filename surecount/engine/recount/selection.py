@@ -123,7 +123,7 @@ class Selection:
                 found |= (begin <= starts) & (starts < end)
         return found & events.wanted.get(aggregate.name, True)
 
-    def _digests(self, events: Columns) -> np.ndarray:  # type: ignore[type-arg]
+    def _digests(self, events: Columns) -> np.ndarray:
         """Hash what is counted of each event: its time, who wants it, and the fields that these use."""
         if not len(events.rows):
             return np.empty(0, np.uint64)

@@ -18,7 +18,7 @@ import sys
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import pairwise
-from typing import Any, Generic, NamedTuple, Protocol, Self, TypeVar
+from typing import Any, NamedTuple, Protocol, Self, TypeVar
 
 import numpy as np
 import numpy.typing as npt
@@ -126,7 +126,7 @@ class Root:
         return cls(Node.from_json(content[0]), content[1])
 
 
-class PageTree(Generic[P]):
+class PageTree[P: Page]:
     """A tree whose segments are in ``store``. Its methods change ``root`` in place.
 
     A look-up merges a leaf of which it would read over ``most_read`` segments.

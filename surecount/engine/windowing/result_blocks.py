@@ -19,7 +19,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cache
 from itertools import accumulate, pairwise
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 import numpy as np
 import orjson
@@ -135,7 +135,7 @@ def records(data: bytes) -> Iterator[tuple[str, str]]:
             yield f"{head}{key}{key_tail}", rest and f"{head}{key}{middle}{rest}{tail}"
 
 
-_Part: TypeAlias = str | list[str] | pa.Array
+type _Part = str | list[str] | pa.Array
 """A part of a text: the same for all rows, one for each member of a family, or one for each row."""
 
 

@@ -123,13 +123,13 @@ def _starts(window: Window, clock: Clock, times: Int64s) -> Int64s:
 def _reached(clock: Clock, times: Int64s) -> Int64s:
     """Return the latest local time that the clock has shown up to each time."""
     stretch = clock.stretch(times)
-    return np.maximum(times + clock.offsets[stretch], clock.reached[stretch])
+    return np.asarray(np.maximum(times + clock.offsets[stretch], clock.reached[stretch]))
 
 
 def _begins_window(window: Window, clock: Clock, stretch: Int64s) -> npt.NDArray[np.bool_]:
     """Return whether each stretch begins at a mark, or with a jump forward over one."""
     before, after = (clock.edges[stretch] + clock.offsets[number] for number in (stretch - 1, stretch))
-    return _marks(window, after) >= np.minimum(before, after)
+    return np.asarray(_marks(window, after) >= np.minimum(before, after))
 
 
 def _marks(window: Window, local: Int64s, later: int = 0) -> Int64s:
@@ -146,4 +146,4 @@ def _mark_in(window: Window, months: Int64s) -> Int64s:
     """Return the anchor's day and time in each month since 1970. A month without that day takes its last one."""
     first, after = ((months + n).astype("datetime64[M]").astype("datetime64[D]").astype(np.int64) for n in (0, 1))
     day, time_ms = divmod(window.anchor_ms, DAY_MS)
-    return np.minimum(first + day, after - 1) * DAY_MS + time_ms
+    return np.asarray(np.minimum(first + day, after - 1) * DAY_MS + time_ms)

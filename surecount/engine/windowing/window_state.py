@@ -58,7 +58,7 @@ class WindowState:
     def from_json(cls, content: dict[str, Any]) -> WindowState:
         """Read the parsed output of :meth:`encode`, without its ``v``."""
         trees = {name: (n, [*map(Root.from_json, roots)]) for name, (n, *roots) in content["trees"].items()}
-        return cls(**content | {"trees": trees})
+        return cls(**{**content, "trees": trees})
 
     def encode(self) -> bytes:
         """Drop the families that have nothing, and encode it."""

@@ -98,12 +98,12 @@ def _local(rule: str) -> Int64s:
         days = _first_days(1) + day - 1 if day < 60 else _first_days(3) + day - 60
     else:
         days = _first_days(1) + int(date)
-    return days * DAY_MS + _ms(time or "2")
+    return np.asarray(days * DAY_MS + _ms(time or "2"))
 
 
 def _first_days(month: int) -> Int64s:
     """Return the first day of a month in each year, in days since 1970."""
-    return (_YEARS + np.timedelta64(month - 1, "M")).astype("datetime64[D]").astype(np.int64)
+    return np.asarray(_YEARS + np.timedelta64(month - 1, "M")).astype("datetime64[D]").astype(np.int64)
 
 
 def _ms(time: str) -> int:

@@ -204,7 +204,7 @@ class _Template:
         return self._shorter[there] % tuple(text for text in row if text is not None)
 
 
-def _by_table(make: Callable[[Ints], list[T]], size: int) -> Callable[[Ints], list[T]]:
+def _by_table[T](make: Callable[[Ints], list[T]], size: int) -> Callable[[Ints], list[T]]:
     """Cache ``make`` for all numbers below ``size``, unless there are too many; this is 5 times as fast."""
     if size > _TABLE:
         return make
@@ -212,7 +212,7 @@ def _by_table(make: Callable[[Ints], list[T]], size: int) -> Callable[[Ints], li
     return lambda numbers: list(map(table.__getitem__, numbers.tolist()))
 
 
-def _written(fields: Mapping[Path, T]) -> tuple[str, list[T]]:
+def _written[T](fields: Mapping[Path, T]) -> tuple[str, list[T]]:
     """Return a JSON object with ``%s`` for each field, and the mapping's values in the order of these."""
     # JSON escapes a NUL in a name, so it can mark the fields.
     text = render([(path, f"\0{number}\0") for number, path in enumerate(fields)]).replace("%", "%%")

@@ -116,7 +116,8 @@ class Plan:
         """Return event times: evenly spaced, with the first event of each window at the window's start."""
         window, number = np.divmod(index, self.events_per_window)
         if self.bounds is None:
-            return self.start_ms + window * self.window_ms + number * self.window_ms // self.events_per_window
+            within = number * self.window_ms // self.events_per_window
+            return np.asarray(self.start_ms + window * self.window_ms + within)
         starts: Ints = self.bounds[window]
         lengths: Ints = self.bounds[window + 1] - starts
         offsets: Ints = number * lengths // self.events_per_window

@@ -6,7 +6,6 @@ import json
 import re
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta, timezone, tzinfo
-from typing import TypeVar
 from zoneinfo import ZoneInfo
 
 import numpy as np
@@ -20,7 +19,6 @@ from surecount.model.config.describe import window_text
 from surecount.model.config.zones import zone_info
 
 Ints = NDArray[np.int64]
-Times = TypeVar("Times", int, Ints)
 
 DAY_MS = 86_400_000
 
@@ -40,7 +38,7 @@ _ISO_LOCAL = "%Y-%m-%d %H:%M:%S.%f"
 _PRECISIONS = (("HI", DAY_MS), ("M", 3_600_000), ("S", 60_000), ("f", 1_000))
 
 
-def in_unit(ms: Times, unit: spec.TimeUnit) -> Times:
+def in_unit[Times: (int, Ints)](ms: Times, unit: spec.TimeUnit) -> Times:
     """Convert ms to a unit; for texts they stay ms."""
     match unit:
         case "s":

@@ -212,7 +212,7 @@ class Duplicates:
     ) -> dict[int, bytes]:
         """The records that have the id of a chosen reject, and no reject of their own: their ids by offset."""
         rows = np.flatnonzero(self._marks[words([event or bytes(16) for event in events])[:, 0] % _MARKS])
-        marked = ((offset_of(messages[row]), events[row]) for row in rows)
+        marked = ((offset_of(messages[row]), events[row]) for row in rows.tolist())
         ask = self._database.execute
         return {offset: event for offset, event in marked if event and ask(_IS_COPY, (event, *at, offset)).fetchone()}
 

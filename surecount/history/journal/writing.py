@@ -11,7 +11,6 @@ import random
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from itertools import chain
-from typing import TypeVar
 
 from confluent_kafka import KafkaException
 
@@ -24,8 +23,6 @@ from surecount.history.journal.entries import Close, Entry, Rebuild, Recount, Vo
 from surecount.history.journal.log import Journal
 from surecount.history.journal.reading import end_of_journal, read_journal
 from surecount.model.config import Pipeline
-
-T = TypeVar("T")
 
 _PATIENCE_S = 50.0
 """Shorter than the timeout, since a broker fences the producer of a transaction that timed out."""
@@ -135,7 +132,7 @@ def restore(pipeline: Pipeline, seen: Journal, entries: Sequence[Entry]) -> None
     _append(pipeline, seen, entries, (), lambda: None, lambda: None)
 
 
-def retried(attempt: Callable[[], T], on_note: Callable[[str], object]) -> T:
+def retried[T](attempt: Callable[[], T], on_note: Callable[[str], object]) -> T:
     """Call a function that plans and appends, and again if it is overtaken. Random pauses part two such callers."""
     for number in range(1, _ATTEMPTS):
         try:

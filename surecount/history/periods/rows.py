@@ -66,7 +66,8 @@ def dumps(value: Any) -> bytes:
 
 def fitted(aggregate: Aggregate, row: Row) -> dict[str, Any]:
     """A row with its members in order, and with only those measures of the aggregate that it has, and their marks."""
-    members = {name: row[name] for name in ("aggregate", "key", "start", "end", "count", "late")} | {"sum": {}}
+    members = {name: row[name] for name in ("aggregate", "key", "start", "end", "count", "late")}
+    members["sum"] = {}
     remainder: dict[str, Any] = {}
     for measure in aggregate.measures:
         kind, name = str(measure.kind), measure.field.name

@@ -5,18 +5,14 @@ from __future__ import annotations
 import weakref
 from collections.abc import Callable
 from functools import wraps
-from typing import TypeVar
-
-_Model = TypeVar("_Model")
-_Value = TypeVar("_Value")
 
 
-def once(method: Callable[[_Model], _Value]) -> Callable[[_Model], _Value]:
+def once[Model, Value](method: Callable[[Model], Value]) -> Callable[[Model], Value]:
     """Keep the result of a method for as long as its object lives. The result must not refer to the object."""
-    known: dict[int, _Value] = {}
+    known: dict[int, Value] = {}
 
     @wraps(method)
-    def remembering(self: _Model) -> _Value:
+    def remembering(self: Model) -> Value:
         if id(self) not in known:
             known[id(self)] = method(self)
             weakref.finalize(self, known.pop, id(self), None)

@@ -53,6 +53,10 @@ class Pathway(Clients):
         return data
 
 
+def _ingest() -> Literal["ingest", "inline"]:
+    return "ingest"
+
+
 class Source(Model):
     """Which topics to read, and how to interpret their records."""
 
@@ -97,7 +101,7 @@ class Source(Model):
     """The field that holds the event time, or `kafka` for the record's timestamp."""
     event_id: FieldPath | KeyField | Annotated[list[FieldPath | KeyField], Field(min_length=1)] | None = None
     """The field or fields that identify an event. If set, each event counts once."""
-    deduplicate: Literal["ingest", "inline"] = Field(default_factory=lambda: "ingest")  # Pipeline decides for a file
+    deduplicate: Literal["ingest", "inline"] = Field(default_factory=_ingest)  # Pipeline decides for a file
     """Which job removes duplicates. `inline`: the aggregate job. `ingest`: a separate job, which writes each event once
     to `topics.clean`. Default: `inline`, unless the file names `topics.clean` or `topics.duplicates`, or has no
     `event_id`. Only `rebuild` changes it."""

@@ -55,7 +55,8 @@ def with_rest_of(stored: Pipeline, present: Pipeline) -> Pipeline:
 
 def as_generation(pipeline: Pipeline, generation: int) -> Pipeline:
     """The same settings for another generation. Topics with a default name get that generation's."""
-    config = pipeline.model_dump(mode="json") | {"generation": generation}
+    config = pipeline.model_dump(mode="json")
+    config["generation"] = generation
     config["topics"] = {
         kind: topic
         for kind, topic in config["topics"].items()

@@ -7,16 +7,14 @@ import marshal
 import tempfile
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack
-from typing import IO, Any, Generic, Self, TypeVar
-
-R = TypeVar("R", bound=tuple[Any, ...])
+from typing import IO, Any, Self
 
 _ROW_BYTES = 300
 _RUN_BYTES = 64 << 20
 _BLOCKS = 256
 
 
-class Sorted(Generic[R]):
+class Sorted[R: tuple[Any, ...]]:
     """Tuples of numbers, texts and bytes, whose last member is the large one. It can be read several times."""
 
     def __init__(self, run_bytes: int = _RUN_BYTES) -> None:

@@ -11,7 +11,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import psutil
 
@@ -36,8 +36,6 @@ _MOMENT_POLL_S = 0.02
 _LONGEST_QUIET_S = 90.0
 # Far longer than a TaskManager needs to pre-commit. A frozen JobManager cannot be asked.
 _PRE_COMMIT_S = 1.0
-
-T = TypeVar("T")
 
 
 @dataclass
@@ -343,7 +341,7 @@ def _unable_to_write(victims: Sequence[Victim]) -> Iterator[None]:
                 psutil.Process(pid).rlimit(psutil.RLIMIT_FSIZE, limits)
 
 
-def _answer(ask: Callable[[], T]) -> T | None:
+def _answer[T](ask: Callable[[], T]) -> T | None:
     """Ask Flink; return None if there is no answer, as while a JobManager takes over."""
     with suppress(SurecountError, IndexError):
         return ask()

@@ -11,7 +11,6 @@ import signal
 from collections.abc import Callable
 from contextlib import closing, suppress
 from dataclasses import dataclass
-from typing import TypeVar
 
 from surecount._util import clock
 from surecount._util.waiting import WaitTimeoutError, wait_until
@@ -37,8 +36,6 @@ _TRIGGER_S = 0.3
 _STALL_ATTEMPTS = 10
 _COMMIT_S = 3.0
 """The time in which a checkpoint that has passed the Python workers still commits."""
-
-T = TypeVar("T")
 
 
 @dataclass(frozen=True)
@@ -166,7 +163,7 @@ class _TooSlowError(Exception):
     """Flink has not done a step while the TaskManagers could stay frozen."""
 
 
-def _soon(condition: Callable[[], T], what: str) -> T:
+def _soon[T](condition: Callable[[], T], what: str) -> T:
     try:
         return wait_until(condition, _ANSWER_S, what, poll_s=_POLL_S)
     except WaitTimeoutError as error:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import replace
-from typing import TypeVar
 
 from surecount._util import clock
 from surecount.cluster.flink.transactions import ask
@@ -19,13 +18,11 @@ from surecount.model.config import Kafka, Pipeline
 from surecount.operate.doctor.facts import Broken, Hidden, KafkaFacts, Offsets, PartitionState, Unknown
 from surecount.operate.doctor.kafka_rules import INTERNAL
 
-T = TypeVar("T")
-
 # A record expires soon when less than a fifth of its retention is left.
 _EXPIRES_SOON = 0.8
 
 
-def or_unknown(look: Callable[[], T]) -> T | Unknown:
+def or_unknown[T](look: Callable[[], T]) -> T | Unknown:
     """Call ``look``. Returns its result, or the reason why it failed: :class:`Broken`, unless a right is lacking."""
     try:
         return look()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from surecount.answers.view.reports import Report
 from surecount.cluster.flink.run_ledger import Lost, Run
@@ -21,7 +21,6 @@ from surecount.model.config import Job, Pathway, Pipeline
 if TYPE_CHECKING:
     from surecount.engine.decoding.samples import LikelyUnit
 
-T = TypeVar("T")
 
 FOLDERS = ("execution.checkpointing.dir", "execution.checkpointing.savepoint-dir")
 
@@ -53,7 +52,7 @@ class UnknownFactError(Exception):
         self.fact = fact
 
 
-def require(fact: T | Unknown) -> T:
+def require[T](fact: T | Unknown) -> T:
     """Return a fact. Raises UnknownFactError if it is unknown."""
     if isinstance(fact, Unknown):
         raise UnknownFactError(fact)

@@ -3,17 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TypeVar
 
 from surecount._util import clock
-
-T = TypeVar("T")
 
 LOOKS = 3
 PAUSE_S = 2.0
 
 
-def confirmed(look: Callable[[], T], is_in_doubt: Callable[[T], bool]) -> T:
+def confirmed[T](look: Callable[[], T], is_in_doubt: Callable[[T], bool]) -> T:
     """Call ``look`` until its result is not in doubt, ``LOOKS`` times at most. Returns the last result."""
     for _ in range(LOOKS - 1):
         if not is_in_doubt(result := look()):

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
-from typing import TypeVar
 
 from surecount.cluster.flink.run_ledger import Run
 from surecount.cluster.flink.snapshots import (
@@ -30,8 +29,6 @@ from surecount.model.config.retired import retired
 from surecount.operate.lifecycle.restore_rules import EARLIEST, check_restore
 
 LATEST = "latest"
-
-T = TypeVar("T")
 
 
 def find(
@@ -150,7 +147,7 @@ def _available_offsets(job: Job) -> dict[TopicPartition, tuple[int, int]] | None
     return _unless_away(job, lambda: topics.offsets(*patterns.reads(job)))
 
 
-def _unless_away(job: Job, ask: Callable[[], T]) -> T | None:
+def _unless_away[T](job: Job, ask: Callable[[], T]) -> T | None:
     try:
         return ask()
     except SurecountError:

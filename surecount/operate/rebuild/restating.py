@@ -189,7 +189,7 @@ class _Period:
         as_told = totals.keys() - with_amounts if begin == self.close.begin else set()
         is_empty = not text.tell()
         text.seek(0)
-        digest = "" if is_empty else file_digest(text, "sha256").hexdigest()  # type: ignore[arg-type]
+        digest = "" if is_empty else file_digest(text, "sha256").hexdigest()  # type: ignore[call-overload]
         text.seek(0)
         summaries = {name: _summary(of_aggregate) for name, of_aggregate in totals.items()}
         entry = Restated(name=self.close.name, totals=summaries, digest=digest)

@@ -3,11 +3,12 @@
 import re
 import subprocess
 
+from surecount.cluster.local.layout import flink_home
 from tests.suite.groups import ROOT
 
 
 def test_the_tests_of_the_jar_pass():
-    command = ["mvn", "--batch-mode", "--file", "java/pom.xml", "surefire:test"]
+    command = ["mvn", "--batch-mode", "--file", "java/pom.xml", f"-Dflink.home={flink_home()}", "surefire:test"]
     done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout[-8_000:]
     assert int(re.findall(r"Tests run: (\d+), Failures: 0, Errors: 0", done.stdout)[-1]) > 0

@@ -18,7 +18,7 @@ from surecount.operate.lifecycle.submit import submit
 from tests.support.pipelines import PIPELINE, running_stack
 
 WRITER = ("org.apache.flink.connector.kafka.sink.ExactlyOnceKafkaWriter", "ownedSubtaskIds")
-GRPC = ("org.apache.beam.vendor.grpc.v1p60p1.io.grpc.internal.AbstractServerStream", "outboundClosed")
+GRPC = ("org.apache.beam.vendor.grpc.v1p69p0.io.grpc.internal.AbstractServerStream", "outboundClosed")
 
 
 def lib_without(lib, owner, field):

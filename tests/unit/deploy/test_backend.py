@@ -41,7 +41,7 @@ def sdist(tmp_path_factory: pytest.TempPathFactory) -> Path:
 def _tools(folder: Path, *names: str) -> str:
     """A PATH with stand-ins for some tools. ``java`` tells its version, the others fail."""
     for name in names:
-        does = "echo 'openjdk version \"17.0.1\"' >&2" if name == "java" else "echo '[ERROR] no repository'; exit 1"
+        does = "echo 'openjdk version \"25.0.1\"' >&2" if name == "java" else "echo '[ERROR] no repository'; exit 1"
         (folder / name).write_text(f"#!/bin/sh\n{does}\n")
         (folder / name).chmod(0o755)
     return str(folder)
@@ -80,9 +80,9 @@ def test_a_wheel_takes_no_name_but_surecount(installed: Path) -> None:
 @pytest.mark.parametrize(
     ("tools", "said"),
     [
-        (("mvn",), "Java is not installed: install a JDK 17"),
+        (("mvn",), "Java is not installed: install a JDK 25"),
         (("java", "javac"), "Maven is not installed: install it"),
-        (("java", "mvn"), "java has no compiler: install a JDK 17"),
+        (("java", "mvn"), "java has no compiler: install a JDK 25"),
     ],
 )
 def test_a_missing_tool_is_named_in_one_sentence(

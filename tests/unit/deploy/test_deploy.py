@@ -110,6 +110,7 @@ def test_deployment_files_do_not_repeat_versions() -> None:
     pom = ET.parse(PROJECT / "java" / "pom.xml").getroot()
     space = {"m": "http://maven.apache.org/POM/4.0.0"}
     named = {element.text or "" for element in pom.findall("m:properties/*", space) if element.tag.endswith("version")}
+    named -= {element.text for element in pom.findall("m:properties/*", space) if "plugin" in element.tag}
     named |= {_locked(package) for package in ("apache-flink", "apache-beam", "pyarrow", "confluent-kafka")}
     named -= {"2.13"}
     assert len(named) >= 8
@@ -161,7 +162,7 @@ def test_locks_have_hashes_and_no_urls(lock: str) -> None:
 def test_the_image_installs_a_subset_of_the_versions_that_are_tested() -> None:
     production, developing = _entries("requirements.lock"), _entries("requirements-dev.lock")
     assert production.items() < developing.items()
-    assert not {"pytest", "mypy", "ruff", "hypothesis", "pip-tools"} & {name.partition("==")[0] for name in production}
+    assert not {"pytest", "mypy", "ruff", "hypothesis"} & {name.partition("==")[0] for name in production}
     assert "--require-hashes -r requirements.lock" in DOCKERFILE
     makefile = (PROJECT / "Makefile").read_text(encoding="utf-8")
     assert "--require-hashes -r requirements-dev.lock" in makefile

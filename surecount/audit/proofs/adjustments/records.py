@@ -128,7 +128,7 @@ class Batch:
     @property
     def are_accepted(self) -> Mask:
         """Whether each record counts in some aggregate."""
-        return self.judged.wanted.any(axis=0)  # type: ignore[no-any-return]
+        return self.judged.accepted
 
     @property
     def are_rejected(self) -> Mask:

@@ -128,7 +128,7 @@ class UnrelatedInput:
                 _, judged = arrivals.judge(self._truth, records, messages_of(records))
                 no_origins = np.zeros(len(judged.times), np.uint64)
                 ids = ids_of(self._pipeline.source.id_fields, judged, no_origins)["id"]
-                yield ids[judged.wanted.any(axis=0) & self._are_within(judged.times)]
+                yield ids[judged.accepted & self._are_within(judged.times)]
 
     def _are_within(self, times: Ints) -> Mask:
         are_within: Mask = (self._begin <= times) & (times < self._end)

@@ -106,7 +106,7 @@ class CopyCheck:
         """Add records, with the verdicts of the version that has read them."""
         present = judged if self.has_present_rules[version] else self._judged(runs)
         rows = self._rows(version, runs, present, ids, origins, judged.times)
-        self._by_id.add(_TABLE, rows.compress(judged.wanted.any(axis=0)))
+        self._by_id.add(_TABLE, rows.compress(judged.accepted))
 
     def take_known(self, version: int, runs: Sequence[Run], events: Rows) -> None:
         """Add accepted records, of which ``events`` has the ids, origins and times."""
@@ -134,7 +134,7 @@ class CopyCheck:
             position=np.concatenate(positions),
             time=times,
             timestamp=self._arrivals.timestamps(runs),
-            is_valid=present.wanted.any(axis=0) & self._have_ids(version, present),
+            is_valid=present.accepted & self._have_ids(version, present),
             **found._asdict(),
         )
 

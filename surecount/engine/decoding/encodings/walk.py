@@ -160,7 +160,7 @@ class Walk:
         """Read so many bytes, and return a cursor for them. Where there are fewer, it is empty."""
         start = np.minimum(cursor.at, cursor.end)
         is_beyond = (sizes > (cursor.end - start).view(np.uint64)) | (cursor.at > start)
-        stop = start + (sizes if isinstance(sizes, int) else sizes.view(np.int64))
+        stop = np.add(start, sizes if isinstance(sizes, int) else sizes.view(np.int64))
         if is_beyond.any():
             self.give_up(cursor, is_beyond)
             stop[is_beyond] = start[is_beyond]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from typing import ClassVar
+from typing import Any, ClassVar
 
 import numpy as np
 import orjson
@@ -234,7 +234,8 @@ def _join(limbs: dict[int, pa.Array], *, is_wide: bool) -> pa.Array:
     if len(limbs) == 1 and not is_wide:
         return limbs[0]
     lowest = min(limbs)
-    totals = sum(limb.to_numpy().astype(object) << 32 * (at - lowest) for at, limb in limbs.items()) << 32 * lowest
+    shifted: Any = sum(limb.to_numpy().astype(object) << 32 * (at - lowest) for at, limb in limbs.items())
+    totals = shifted << 32 * lowest
     return _binary(totals.tolist()) if is_wide else _narrowest(totals.tolist())
 
 

@@ -38,27 +38,27 @@ def _fake_java(home: Path, version: str) -> Path:
 
 
 def test_java_home_comes_before_path(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    java = _fake_java(tmp_path, "21.0.1")
+    java = _fake_java(tmp_path, "25.0.1")
     monkeypatch.setenv("JAVA_HOME", str(tmp_path))
     assert prerequisites.find_java() == java
 
 
 def test_java_is_looked_up_on_path(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    java = _fake_java(tmp_path, "17.0.1")
+    java = _fake_java(tmp_path, "25.0.1")
     monkeypatch.delenv("JAVA_HOME", raising=False)
     monkeypatch.setenv("PATH", f"{java.parent}:/bin:/usr/bin")
     assert prerequisites.find_java() == java
 
 
 def test_another_java_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    _fake_java(tmp_path, "25.0.1")
+    _fake_java(tmp_path, "21.0.1")
     monkeypatch.setenv("JAVA_HOME", str(tmp_path))
-    with pytest.raises(SurecountError, match="is Java 25; Java 17 or 21 is needed"):
+    with pytest.raises(SurecountError, match="is Java 21; Java 25 is needed"):
         prerequisites.find_java()
 
 
 def test_a_java_that_does_not_start_is_quoted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    _fake_java(tmp_path, "17.0.1").write_text("#!/bin/sh\necho \"Unrecognized VM option 'Typo'\" >&2\nexit 1\n")
+    _fake_java(tmp_path, "25.0.1").write_text("#!/bin/sh\necho \"Unrecognized VM option 'Typo'\" >&2\nexit 1\n")
     monkeypatch.setenv("JAVA_HOME", str(tmp_path))
     with pytest.raises(SurecountError, match="does not start:\nUnrecognized VM option 'Typo'"):
         prerequisites.find_java()
@@ -100,7 +100,7 @@ def test_a_missing_jar_is_named(missing: str, tmp_path: Path, monkeypatch: pytes
 
 
 def test_a_missing_maven_is_refused_when_fetching(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    _fake_java(tmp_path, "17.0.1")
+    _fake_java(tmp_path, "25.0.1")
     monkeypatch.setenv("JAVA_HOME", str(tmp_path))
     monkeypatch.setenv("PATH", "")
     with pytest.raises(SurecountError, match="Maven"):

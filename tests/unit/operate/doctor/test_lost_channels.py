@@ -14,7 +14,7 @@ from tests.support.healthy_pipeline import JOB, NOW
 STATE = "lost the state channel to the Python worker: "
 DIRECT = "java.lang.OutOfMemoryError: Cannot reserve 4194304 bytes of direct buffer memory"
 ENDED = "lost the control channel to the Python worker: the worker has ended (its stream was closed)"
-CANCELLED = "org.apache.beam.vendor.grpc.v1p60p1.io.grpc.StatusRuntimeException: CANCELLED: client cancelled"
+CANCELLED = "org.apache.beam.vendor.grpc.v1p69p0.io.grpc.StatusRuntimeException: CANCELLED: client cancelled"
 CLOSED = "RuntimeError: Channel closed prematurely."
 
 

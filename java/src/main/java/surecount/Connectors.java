@@ -69,7 +69,7 @@ public final class Connectors {
             boolean bounded,
             boolean fromGroup) {
         var builder = KafkaSource.<T>builder()
-                .setProperties(of(properties))
+                .setProperties(ofSource(properties))
                 .setStartingOffsets(fromGroup ? OffsetsInitializer.committedOffsets() : new Beginnings())
                 .setDeserializer(schema);
         String pattern = properties.get(MatchingTopics.PATTERN_CONFIG);
@@ -106,6 +106,13 @@ public final class Connectors {
     public static Properties of(Map<String, String> properties) {
         Properties of = new Properties();
         of.putAll(properties);
+        return of;
+    }
+
+    /** A source never skips deleted records by itself. The connector would follow a user's {@code auto.offset.reset}. */
+    static Properties ofSource(Map<String, String> properties) {
+        Properties of = of(properties);
+        of.remove("auto.offset.reset");
         return of;
     }
 

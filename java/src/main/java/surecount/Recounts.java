@@ -43,7 +43,7 @@ public final class Recounts {
         }
         var schema = new RecordBatchSchema(topics);
         KafkaSource<byte[]> source = KafkaSource.<byte[]>builder()
-                .setProperties(of(properties))
+                .setProperties(Connectors.ofSource(properties))
                 .setPartitions(new HashSet<>(begins.keySet()))
                 .setStartingOffsets(OffsetsInitializer.offsets(begins, OffsetResetStrategy.NONE))
                 .setBounded(OffsetsInitializer.offsets(ends, OffsetResetStrategy.NONE))

@@ -36,7 +36,7 @@ class InternalsTest {
 
     @Test
     void allMissingPartsAreNamedAndSoIsTheSwitchIfItHelps() {
-        String status = "org.apache.beam.vendor.grpc.v1p60p1.io.grpc.Status";
+        String status = "org.apache.beam.vendor.grpc.v1p69p0.io.grpc.Status";
         ClassLoader without = new ClassLoader(LOADER) {
             @Override
             protected Class<?> loadClass(String name, boolean resolve) throws ClassNotFoundException {

@@ -2,6 +2,7 @@ package surecount.source;
 
 import java.util.Map;
 import java.util.Properties;
+import java.util.Set;
 import java.util.function.ObjLongConsumer;
 import java.util.function.Supplier;
 import org.apache.flink.api.connector.source.SourceOutput;
@@ -25,6 +26,7 @@ import org.apache.flink.kafka.shaded.org.apache.kafka.clients.consumer.KafkaCons
 import org.apache.flink.kafka.shaded.org.apache.kafka.clients.consumer.OffsetAndMetadata;
 import org.apache.flink.kafka.shaded.org.apache.kafka.clients.consumer.OffsetCommitCallback;
 import org.apache.flink.kafka.shaded.org.apache.kafka.clients.consumer.internals.PollLimit;
+import org.apache.flink.kafka.shaded.org.apache.kafka.common.KafkaException;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.TopicPartition;
 import surecount.Internals;
 
@@ -73,6 +75,11 @@ final class KafkaReaders {
                 Supplier<Admin> admin) {
             super(properties, context, metrics);
             this.started = started;
+            try {
+                Internals.call(this, "ensureConsumer");
+            } catch (ReflectiveOperationException e) {
+                throw new KafkaException("cannot create Kafka's consumer", e.getCause() == null ? e : e.getCause());
+            }
             client = Internals.get(this, "consumer");
             check = new InputCheck(client, properties, admin);
             PollLimit.install(client, check);
@@ -95,9 +102,11 @@ final class KafkaReaders {
             }
         }
 
+        /** Commits the offsets of the checkpoint. The connector would move them on to the consumer's position. */
         @Override
-        public void notifyCheckpointComplete(Map<TopicPartition, OffsetAndMetadata> offsets, OffsetCommitCallback then) {
-            super.notifyCheckpointComplete(offsets, then);
+        public void notifyCheckpointComplete(
+                Map<TopicPartition, OffsetAndMetadata> offsets, Set<TopicPartition> unread, OffsetCommitCallback then) {
+            client.commitAsync(offsets, then);
             polls.committed(offsets);
         }
 

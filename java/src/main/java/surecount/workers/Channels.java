@@ -60,7 +60,8 @@ final class Channels {
     }
 
     private static Optional<String> end(Object observer) {
-        Object stream = Internals.at(observer, "call.stream");
+        Object call = call(observer);
+        Object stream = Internals.get(call, "stream");
         Object transport = Internals.get(stream, "state");
         // Without direct memory, Netty may fail to close a connection that it has given up.
         Throwable broken = Internals.at(transport, "handler.connectionError");
@@ -76,12 +77,18 @@ final class Channels {
             return Optional.of("the TaskManager had no direct buffer memory for a message");
         }
         Throwable thrown = Internals.at(transport, "closedStatus.cause");
-        Throwable cancelled = Internals.at(observer, "call.context.cancellationCause");
+        Throwable cancelled = Internals.at(call, "context.cancellationCause");
         return Stream.of(thrown, broken, cancelled)
                 .filter(error -> error != null)
                 .map(Channels::innermost)
                 .findFirst()
                 .or(() -> Optional.of("its stream was closed"));
+    }
+
+    /** PyFlink wraps the call of a data stream. */
+    private static Object call(Object observer) {
+        Object call = Internals.get(observer, "call");
+        return call.getClass().getSimpleName().equals("ServerCallImpl") ? call : Internals.get(call, "delegate");
     }
 
     private static String innermost(Throwable error) {

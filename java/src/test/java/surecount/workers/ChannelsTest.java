@@ -21,11 +21,14 @@ import org.apache.beam.model.fnexecution.v1.BeamFnStateGrpc;
 import org.apache.beam.runners.fnexecution.data.GrpcDataService;
 import org.apache.beam.runners.fnexecution.state.GrpcStateService;
 import org.apache.beam.sdk.fn.stream.OutboundObserverFactory;
-import org.apache.beam.vendor.grpc.v1p60p1.io.grpc.ManagedChannel;
-import org.apache.beam.vendor.grpc.v1p60p1.io.grpc.Server;
-import org.apache.beam.vendor.grpc.v1p60p1.io.grpc.netty.NettyChannelBuilder;
-import org.apache.beam.vendor.grpc.v1p60p1.io.grpc.netty.NettyServerBuilder;
-import org.apache.beam.vendor.grpc.v1p60p1.io.grpc.stub.StreamObserver;
+import org.apache.beam.vendor.grpc.v1p69p0.io.grpc.CallOptions;
+import org.apache.beam.vendor.grpc.v1p69p0.io.grpc.ClientCall;
+import org.apache.beam.vendor.grpc.v1p69p0.io.grpc.ManagedChannel;
+import org.apache.beam.vendor.grpc.v1p69p0.io.grpc.Metadata;
+import org.apache.beam.vendor.grpc.v1p69p0.io.grpc.Server;
+import org.apache.beam.vendor.grpc.v1p69p0.io.grpc.netty.NettyChannelBuilder;
+import org.apache.beam.vendor.grpc.v1p69p0.io.grpc.netty.NettyServerBuilder;
+import org.apache.beam.vendor.grpc.v1p69p0.io.grpc.stub.StreamObserver;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
@@ -98,25 +101,23 @@ class ChannelsTest {
 
     @Test
     void aSenderThatWaitsOnALostStreamIsReleased() throws Exception {
-        end(openData(), "cancel");
-        await(() -> Channels.dataLoss(data));
-        Object multiplexer = Internals.<Future<?>>get(data, "connectedClient").get();
+        var unread = connection.newCall(BeamFnDataGrpc.getDataMethod(), CallOptions.DEFAULT);
+        unread.start(new ClientCall.Listener<>() {}, new Metadata());
+        Object multiplexer = Internals.<Future<?>>get(data, "connectedClient").get(20, TimeUnit.SECONDS);
         StreamObserver<Elements> outbound = Internals.get(multiplexer, "outboundObserver");
+        var piece = Elements.Data.newBuilder().setInstructionId("x".repeat(50_000));
+        Elements large = Elements.newBuilder().addData(piece).build();
         Thread sender = new Thread(() -> {
-            while (true) {
-                try {
-                    outbound.onNext(Elements.getDefaultInstance());
-                } catch (RuntimeException cancelled) {
-                    // Beam waits for room before every 100th message.
-                    if (Internals.<Phaser>get(outbound, "phaser").isTerminated()) {
-                        return;
-                    }
-                }
+            while (!Internals.<Phaser>get(outbound, "phaser").isTerminated()) {
+                outbound.onNext(large);
             }
         });
         sender.setDaemon(true);
+        sender.setUncaughtExceptionHandler((thread, cancelled) -> {});
         sender.start();
         await(() -> Optional.of("waits").filter(any -> sender.getState() == Thread.State.TIMED_WAITING));
+        unread.cancel("by a test", null);
+        await(() -> Channels.dataLoss(data));
         Channels.releaseSenders(data);
         sender.join(20_000);
         assertEquals(Thread.State.TERMINATED, sender.getState());
