@@ -113,11 +113,11 @@ def test_an_answer_that_cannot_be_parsed_is_reported(worker):
 
 def test_a_dead_reader_of_data_and_timers_is_reported(worker):
     channel = GrpcClientDataChannel(services.BeamFnDataStub(worker.connection))
-    timers = channel.output_timer_stream("bundle", "windows", "timers")
     channel._receiving_queue = {}.__getitem__
-    timers.close()
+    channel.output_timer_stream("bundle", "windows", "timers").close()
     assert worker.note() == DIED + "KeyError('bundle')"
-    channel.close()
+    with pytest.raises(KeyError):
+        channel.close()
 
 
 def test_the_end_of_the_server_is_left_to_the_jvm(worker):
