@@ -30,8 +30,8 @@ from surecount.answers.view.looking import Looks
 from surecount.answers.view.positions import Position, Positions, read_progress
 from surecount.answers.view.records import BEFORE_START, DELETED, Batch, Missing, Shape, Wanted, format_ms
 from surecount.answers.view.running_reader import RunningReader
-from surecount.answers.view.store import FencedError, Store, check_replaceable, drop_spare
-from surecount.answers.view.switch_trial import check_keeps_rights
+from surecount.answers.view.store import FencedError, Store, drop_spare
+from surecount.answers.view.switch_trial import check_switch
 from surecount.answers.view.tables import moment_of
 from surecount.answers.view.waiting_results import WaitingResults
 from surecount.cluster.breaker import Breaker
@@ -486,8 +486,7 @@ def check_rebuild(pipeline: Pipeline, database: Database) -> None:
 
 def rebuild(pipeline: Pipeline, database: Database) -> None:
     """Fill new tables from all that Kafka has, and replace the present ones with them."""
-    check_replaceable(pipeline.name, database)
-    check_keeps_rights(pipeline, shapes(pipeline), database)
+    check_switch(pipeline, shapes(pipeline), database)
     drop_spare(pipeline.name, database)  # an earlier rebuild may have been killed
     with Session(pipeline, database, is_spare=True) as session:
         while not session.is_complete:

@@ -481,14 +481,14 @@ class Store:
 
 
 def check_replaceable(pipeline: str, database: Database) -> None:
-    """Raise SurecountError if PostgreSQL would refuse to drop the present tables, after a long rebuild."""
+    """Raise RightsError if PostgreSQL would refuse to drop the present tables, after a long rebuild."""
     if not database.is_postgres:
         return
     with database.connect() as connection, database.begin(connection), connection.begin_nested() as trial:
         try:
             layout.drop_tables(connection, Tables(Namespace.of(pipeline, in_postgres=True)))
         except DependentObjectsStillExist as error:
-            raise SurecountError(
+            raise handover.RightsError(
                 f"the tables in {database} cannot be replaced: {error.diag.message_detail}",
                 "drop what depends on them, and create it again after the rebuild",
             ) from None

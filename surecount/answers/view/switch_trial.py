@@ -1,4 +1,4 @@
-"""Try whether new tables in PostgreSQL could get the rights of the present ones, before anything is filled."""
+"""Try whether new tables in PostgreSQL could take the place of the present ones, before anything is filled."""
 
 from __future__ import annotations
 
@@ -15,6 +15,7 @@ from surecount.answers.view.entries import fitting
 from surecount.answers.view.handover import Handover, RightsError
 from surecount.answers.view.places import stores_of
 from surecount.answers.view.records import Shape, Wanted
+from surecount.answers.view.store import check_replaceable
 from surecount.answers.view.tables import Namespace, Tables
 from surecount.errors import SurecountError
 from surecount.model.config import Pipeline
@@ -31,20 +32,37 @@ def check_views(pipeline: Pipeline, shapes: Shapes, on_note: Callable[[str], obj
     for setting in stores_of(pipeline).values():
         with closing(Database(pipeline.name, setting)) as database:
             try:
-                check_keeps_rights(pipeline, shapes, database)
+                check_switch(pipeline, shapes, database)
             except RightsError:
                 raise
             except SurecountError as error:
                 on_note(f"the rights on the view's tables are not checked until it switches: {error.message}")
 
 
-def check_keeps_rights(pipeline: Pipeline, shapes: Shapes, database: Database) -> None:
+def check_switch(pipeline: Pipeline, shapes: Shapes, database: Database) -> None:
+    """Raise RightsError if new tables would break something that others have in the database, or UnavailableError."""
+    if database.is_postgres:
+        _check_unpublished(database)
+        check_replaceable(pipeline.name, database)
+        _check_keeps_rights(pipeline, shapes, database)
+
+
+def _check_unpublished(database: Database) -> None:
+    """A subscriber stops at the first row of a table that it lacks, and then misses the changes of all tables."""
+    with database.connect() as connection, database.begin(connection):
+        name = connection.exec_driver_sql("SELECT min(pubname::text) FROM pg_publication WHERE puballtables").scalar()
+    if name is not None:
+        raise RightsError(
+            f"the publication {name} in {database} is for all tables, so new ones would stop its subscribers",
+            "let it list its tables or schemas, or set view.store to a database of its own",
+        )
+
+
+def _check_keeps_rights(pipeline: Pipeline, shapes: Shapes, database: Database) -> None:
     """Create empty tables for ``shapes``, give them the present rights, and roll that back.
 
     Readers and writers of the present tables do not wait for it. Raises RightsError and UnavailableError.
     """
-    if not database.is_postgres:
-        return
     main = Tables(Namespace.of(pipeline.name, in_postgres=True))
     with database.connect() as connection, database.begin(connection), connection.begin_nested() as trial:
         if layout.exist(connection, main):

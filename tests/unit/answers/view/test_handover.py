@@ -219,6 +219,23 @@ def test_both_rebuilds_refuse_before_they_start(simulate, postgres, view):
     assert postgres.rows("SELECT nspname FROM pg_namespace WHERE starts_with(nspname, 'shop~')") == []
 
 
+@pytest.mark.parametrize(
+    ("create", "drop", "named"),
+    [
+        ("CREATE VIEW NAME_sum AS SELECT sum(amount) FROM NAME.per_customer", "DROP VIEW NAME_sum", "_sum depends on"),
+        ("CREATE PUBLICATION NAME_p FOR ALL TABLES", "DROP PUBLICATION NAME_p", "_p in .* is for all tables"),
+    ],
+)
+def test_the_plan_refuses_a_switch_that_would_break_what_others_have(site, create, drop, named):
+    site.sql(create)
+    try:
+        with pytest.raises(RightsError, match=named):
+            site.check(site.pipeline())
+    finally:
+        site.sql(drop)
+    site.check(site.pipeline())
+
+
 def test_a_database_that_cannot_be_asked_does_not_stop_a_rebuild(site, monkeypatch):
     monkeypatch.delenv("VIEW_PASSWORD")
     pipeline, notes = site.pipeline(), []
