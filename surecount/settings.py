@@ -50,6 +50,8 @@ class Aggregate(TypedDict, total=False):
     """A local time at which a window starts, such as `2026-01-15T00:00`. A month without that day takes its last."""
     running: str | None
     """How often the changed totals of open windows are written to `topics.running`. Without it, they are not."""
+    close: bool
+    """If false, periods leave it out, unless `--aggregate` names it. It is no rule, so it needs no deploy."""
 
 
 class Audit(TypedDict, total=False):

@@ -70,7 +70,10 @@ def zone_of(pipeline: Pipeline, *names: str) -> str:
 def parse(
     pipeline: Pipeline, name: str, since: str, until: str, *, zone: str | None = None, aggregates: Collection[str] = ()
 ) -> Period:
-    """Read a period from texts. Without ``aggregates``, it has all. Raises SurecountError."""
+    """Read a period from texts. Without ``aggregates``, it has all but those with ``close = false``.
+
+    Raises SurecountError.
+    """
     if not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9._-]{0,99}", name):
         raise SurecountError(
             f"name {name!r}: not a name of a period", "use up to 100 letters, digits, '.', '_' and '-', as in 2026-01"
@@ -78,7 +81,10 @@ def parse(
     known = pipeline.spec().by_name
     if unknown := [aggregate for aggregate in aggregates if aggregate not in known]:
         raise SurecountError(f"{unknown[0]!r} is no aggregate of {pipeline.name}", f"choose from {', '.join(known)}")
-    chosen = tuple(aggregate for aggregate in known.values() if not aggregates or aggregate.name in aggregates)
+    names = aggregates or [aggregate.name for aggregate in pipeline.aggregate if aggregate.close]
+    if not names:
+        raise SurecountError(f"each aggregate of {pipeline.name} has close = false", "name one with --aggregate")
+    chosen = tuple(aggregate for aggregate in known.values() if aggregate.name in names)
     zones = sorted({aggregate.window.zone_name for aggregate in chosen}) if zone is None else [checked_zone(zone)]
     begin, end = _instant("from", since, zones, chosen), _instant("to", until, zones, chosen)
     if begin >= end:

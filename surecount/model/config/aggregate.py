@@ -22,7 +22,7 @@ _NUMBERS = ("int", "decimal", "float")
 class Aggregate(Model):
     """Count records and measure fields, per key and tumbling window."""
 
-    dumped_if_set = ("where", *specs.MEASURE_KINDS[1:], "zone", "anchor", "running")
+    dumped_if_set = ("where", *specs.MEASURE_KINDS[1:], "zone", "anchor", "running", "close")
 
     name: AggregateName
     """Name of the aggregate in results. State is kept under it, so a renamed aggregate starts from nothing."""
@@ -51,6 +51,8 @@ class Aggregate(Model):
     """A local time at which a window starts, such as `2026-01-15T00:00`. A month without that day takes its last."""
     running: duration("100 ms", "1 d") | None = None  # type: ignore[valid-type]
     """How often the changed totals of open windows are written to `topics.running`. Without it, they are not."""
+    close: bool = True
+    """If false, periods leave it out, unless `--aggregate` names it. It is no rule, so it needs no deploy."""
 
     # Not a setting: the run ledger keeps them.
     _rules: tuple[specs.ZoneRules, ...] = PrivateAttr(())

@@ -14,9 +14,12 @@ def config_of(pipeline: Pipeline) -> dict[str, Any]:
     """The whole configuration of a pipeline, with defaults, but without ``properties``, which may hold secrets.
 
     It also lacks ``state.placement``. A run records the placement that it has, whether or not the file states it.
+    And it lacks ``aggregate.close``, which no job reads.
     """
     content = pipeline.model_dump(mode="json")
     content["state"].pop("placement", None)
+    for aggregate in content["aggregate"]:
+        aggregate.pop("close", None)
     content["kafka"].pop("properties", None)
     for pathway in content["source"]["pathway"]:
         pathway.pop("properties", None)
@@ -50,7 +53,9 @@ def with_rest_of(stored: Pipeline, present: Pipeline) -> Pipeline:
     kept = {name: getattr(present.topics, name) for name in ("journal", "periods", "retention")}
     topics = stored.topics.model_copy(update=kept)
     tables = {name: getattr(present, name) for name in ("view", "spool", "audit")}
-    return stored.model_copy(update={"topics": topics, **tables})
+    left_out = {aggregate.name for aggregate in present.aggregate if not aggregate.close}
+    aggregates = [one.model_copy(update={"close": False}) if one.name in left_out else one for one in stored.aggregate]
+    return stored.model_copy(update={"topics": topics, "aggregate": aggregates, **tables})
 
 
 def as_generation(pipeline: Pipeline, generation: int) -> Pipeline:
