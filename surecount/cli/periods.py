@@ -111,14 +111,24 @@ def export(
     ] = None,
     as_csv: Annotated[bool, typer.Option("--csv", help="Write the rows as CSV, which has no digest.")] = False,
     aggregate: Annotated[
-        str | None, typer.Option(metavar="NAME", help="With --csv: take this aggregate; default: the only one.")
+        str | None, typer.Option(metavar="NAME", help="For CSV or Parquet: take this one; default: the only one.")
     ] = None,
+    as_parquet: Annotated[bool, typer.Option("--parquet", help="Write the rows as Parquet, to --output.")] = False,
 ) -> None:
     """Write a period's statement, whose SHA-256 is its digest."""
-    if aggregate is not None and not as_csv:
-        raise SurecountError("--aggregate needs --csv", "a statement has all aggregates of its period")
+    if aggregate is not None and not (as_csv or as_parquet):
+        raise SurecountError("--aggregate needs --csv or --parquet", "a statement has all aggregates of its period")
+    if as_csv and as_parquet:
+        raise SurecountError("--csv and --parquet: two formats", "choose one")
+    if as_parquet and output is None:
+        raise SurecountError("--parquet needs --output", "name a file, such as --output march.parquet")
     loaded = opening.load(pipeline)
     close = stored.period(loaded, name)
+    if as_parquet and output is not None:
+        from surecount.cli.parquet_files import save_statement  # Arrow and SQLAlchemy take long to import
+
+        save_statement(output, loaded, close, aggregate)
+        return
     with stored.exported(loaded, close, as_csv=as_csv, aggregate=aggregate) as text:
         if output is not None:
             stored.save(text, output)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import sys
 from dataclasses import replace
 from functools import partial
+from pathlib import Path
 from typing import Annotated, Any
 
 import typer
@@ -78,6 +79,9 @@ def query(
     verbatim: Annotated[
         bool, typer.Option("--verbatim", help="With --csv: write keys unchanged, for programs.")
     ] = False,
+    parquet: Annotated[
+        Path | None, typer.Option(metavar="FILE", help="Write all rows to this Parquet file, with exact types.")
+    ] = None,
 ) -> None:
     """Show counts and measures from the database of a view.
 
@@ -89,6 +93,10 @@ def query(
     """
     if as_json and as_csv:
         raise SurecountError("--json and --csv: two formats", "choose one")
+    if parquet is not None and (as_json or as_csv):
+        raise SurecountError(f"--parquet and {'--json' if as_json else '--csv'}: two formats", "choose one")
+    if parquet is not None and adjustments:
+        raise SurecountError("--adjustments are not written as Parquet", "use --json or --csv")
     if verbatim and not as_csv:
         raise SurecountError("--verbatim needs --csv", "add it, or use --json, which never changes a key")
     if all_rows and limit is not None:
@@ -102,7 +110,7 @@ def query(
         "limit": 100 if limit is None else limit, "after": after, "zone": zone,
         "with_open": with_open, "at_least": at_least or (),
     }  # fmt: skip
-    is_whole = all_rows or (limit is None and (as_json or as_csv or adjustments))
+    is_whole = all_rows or (limit is None and (as_json or as_csv or adjustments or parquet is not None))
     if period is not None:
         from surecount.answers.view.periods import Periods
         from surecount.cli.period_query import import_functions, print_answer  # other questions need no Kafka
@@ -112,7 +120,7 @@ def query(
         periods = Periods(Answers(loaded), keeps=False)
         asked = periods.parse(period, aggregate, **texts)
         frozen = periods.ask(period, replace(asked, limit=_NO_LIMIT) if is_whole else asked, adjustments)
-        print_rows = partial(_print_rows, asked, frozen, as_csv=as_csv, verbatim=verbatim)
+        print_rows = partial(_print_rows, asked, frozen, parquet, as_csv=as_csv, verbatim=verbatim)
         print_answer(asked, frozen, print_rows, as_json=as_json, as_csv=as_csv, verbatim=verbatim)
         return
     for path in places.sqlite_files(loaded):
@@ -120,25 +128,35 @@ def query(
             err.print(f"reading {path}", style="dim", soft_wrap=True)
     answers = Answers(loaded)
     asked = queries.parse(loaded, aggregate, former=answers.former, **texts)
-    if is_whole:  # in one snapshot, which pages would not have
+    is_saved, saved = is_whole and parquet is not None, 0
+    if is_whole and parquet is not None:
+        from surecount.cli.parquet_files import save_answer
+
+        answer, saved = save_answer(parquet, Answers(loaded, timeout_s=_ALL_ROWS_S), replace(asked, limit=_NO_LIMIT))
+    elif is_whole:  # in one snapshot, which pages would not have
         answer = Answers(loaded, timeout_s=_ALL_ROWS_S).ask(replace(asked, limit=_NO_LIMIT))
     else:
         answer = answers.ask(asked)
     jobs = job_states(loaded, places.find(directory, pipeline), flink, answer.as_of.generation)
     if as_json:
         print_json(answer.to_dict() | {"jobs": jobs})
-    else:
-        _print_rows(asked, answer, as_csv=as_csv, verbatim=verbatim)
+    elif not is_saved:
+        _print_rows(asked, answer, parquet, as_csv=as_csv, verbatim=verbatim)
     sys.stdout.flush()  # in a shared pipe, the notes stay the last lines
-    for note in (*warnings(asked, answer, jobs), *about_question(answers, asked, answer, pipeline, key or ())):
+    about = about_question(answers, asked, answer, pipeline, () if saved else key or ())
+    for note in (*warnings(asked, answer, jobs), *about):
         print_note(note)
     if not as_json:
         how_current = current(answer, are_jobs_known=jobs is not None, zone=asked.zone_name)
         err.print(how_current, style="dim", soft_wrap=True)
 
 
-def _print_rows(asked: Query, answer: Answer, *, as_csv: bool, verbatim: bool) -> None:
-    if as_csv:
+def _print_rows(asked: Query, answer: Answer, parquet: Path | None, *, as_csv: bool, verbatim: bool) -> None:
+    if parquet is not None:
+        from surecount.cli.parquet_files import save_rows
+
+        save_rows(parquet, asked, answer.rows)
+    elif as_csv:
         columns = columns_of(asked, answer.rows)
         print_csv([*columns], cells_of(answer.rows, columns, asked.zone_name), verbatim=verbatim)
     else:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import json
-from collections.abc import Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import asdict, dataclass, replace
 from itertools import islice
 from typing import Any
@@ -28,6 +28,9 @@ from surecount.errors import SurecountError
 from surecount.history.outputs.measures import LOWER_BOUND, NOT_MERGED, UNSETTLED, parts_of
 from surecount.history.outputs.values import ms_of
 
+Row = dict[str, Any]
+
+_ROWS_AT_ONCE = 5_000
 _MAX_RUNS = 2_000
 """Enough for the months of 160 years."""
 _NOTES = {
@@ -184,8 +187,11 @@ def _entry(snapshot: Snapshot, query: Query) -> Entry:
     return entry
 
 
-def read_rows(snapshot: Snapshot, query: Query) -> Answer:
-    """Answer a question about an aggregate. Raises NotYetError or BadQueryError."""
+def read_rows(snapshot: Snapshot, query: Query, into: Callable[[Iterator[Row]], object] | None = None) -> Answer:
+    """Answer a question about an aggregate. Raises NotYetError or BadQueryError.
+
+    If there is ``into``, it gets the rows while they are read, and the answer has none.
+    """
     entry = _entry(snapshot, query)
     # Without a key, both tables have the same rows, but only one has distinct counts.
     table = snapshot.tables.all_keys(entry) if query.is_over_all_keys and entry.key else snapshot.tables.windows(entry)
@@ -193,7 +199,13 @@ def read_rows(snapshot: Snapshot, query: Query) -> Answer:
         table = with_open(table, snapshot.tables.running(entry), snapshot.tables.windows(entry))
         snapshot = replace(snapshot, as_of=as_of_for(snapshot, query))
     spans = _runs(snapshot, query, entry) if needs_runs(query) else ()
-    return _page(snapshot, query, rows_of(query, table, entry, snapshot.as_of.kept_since, spans))
+    selection = rows_of(query, table, entry, snapshot.as_of.kept_since, spans)
+    if into is None:
+        return _page(snapshot, query, selection)
+    before = _incomplete_before(snapshot, query)
+    with snapshot.connection.execute(selection.statement, execution_options={"yield_per": _ROWS_AT_ONCE}) as rows:
+        into(_written(query, selection, rows, before))
+    return Answer([], snapshot.as_of, None, _covered(snapshot, query), query.zone_name, before)
 
 
 def as_of_for(snapshot: Snapshot, query: Query) -> AsOf:
@@ -224,10 +236,16 @@ def _page(snapshot: Snapshot, query: Query, selection: Selection) -> Answer:
     rows = snapshot.connection.execute(selection.statement).all()
     shown = rows[: query.limit]
     more = selection.position(shown[-1]) if len(rows) > len(shown) else None
-    written = [selection.to_dict(query, row) for row in shown]
-    if before := _incomplete_before(snapshot, query):
-        written = [row | {"incomplete": True} if row.get("start", "") < before else row for row in written]
+    before = _incomplete_before(snapshot, query)
+    written = [*_written(query, selection, shown, before)]
     return Answer(written, snapshot.as_of, more, _covered(snapshot, query), query.zone_name, before)
+
+
+def _written(query: Query, selection: Selection, rows: Iterable[Any], incomplete_before: str | None) -> Iterator[Row]:
+    for row in rows:
+        written = selection.to_dict(query, row)
+        is_incomplete = incomplete_before is not None and written.get("start", "") < incomplete_before
+        yield written | {"incomplete": True} if is_incomplete else written
 
 
 def _incomplete_before(snapshot: Snapshot, query: Query) -> str | None:

@@ -17,9 +17,14 @@ def csv_of(aggregate: Aggregate, lines: Iterable[bytes]) -> Iterator[bytes]:
     columns += [(part, one.field.name) for one in aggregate.measures for part in KINDS[one.kind].shown_roles]
     heads = [f"{member}.{name}" if name else member for member, name in columns]
     yield csv_line(["start", "end", *heads, "marks"]).encode()
-    prefix = b'{"aggregate":%s,' % dumps(aggregate.name)
-    for row in (loads(line) for line in lines if line.startswith(prefix)):
+    for row in rows_in(aggregate, lines):
         yield csv_line([row["start"], row["end"], *(_cell(row, *column) for column in columns), _marks(row)]).encode()
+
+
+def rows_in(aggregate: Aggregate, lines: Iterable[bytes]) -> Iterator[Row]:
+    """The rows of an aggregate among the lines of a statement."""
+    prefix = b'{"aggregate":%s,' % dumps(aggregate.name)
+    return (loads(line) for line in lines if line.startswith(prefix))
 
 
 def _cell(row: Row, member: str, name: str) -> Any:

@@ -41,22 +41,28 @@ def period(pipeline: Pipeline, name: str) -> Close:
     return period_in(read_journal(pipeline), pipeline.name, name)
 
 
+def chosen_aggregate(close: Close, aggregate: str | None) -> str:
+    """The named aggregate of a period, or its only one. Raises SurecountError."""
+    chosen = [name for name in close.aggregates if aggregate in (None, name)]
+    if len(chosen) != 1:
+        problem = f"has {plural(len(chosen), 'aggregates')}" if chosen else f"lacks {aggregate!r}"
+        raise SurecountError(
+            f"period {close.name} {problem}", f"choose one with --aggregate: {', '.join(close.aggregates)}"
+        )
+    return chosen[0]
+
+
 @contextmanager
 def exported(
     pipeline: Pipeline, close: Close, *, as_csv: bool = False, aggregate: str | None = None
 ) -> Iterator[IO[bytes]]:
     """A statement, or the CSV of one of its aggregates, as a temporary file. Raises DamagedError."""
-    chosen = [name for name in close.aggregates if aggregate in (None, name)]
-    if as_csv and len(chosen) != 1:
-        problem = f"has {plural(len(chosen), 'aggregates')}" if chosen else f"lacks {aggregate!r}"
-        raise SurecountError(
-            f"period {close.name} {problem}", f"choose one with --aggregate: {', '.join(close.aggregates)}"
-        )
+    name = chosen_aggregate(close, aggregate) if as_csv else ""
     with tempfile.TemporaryFile() as file, tempfile.TemporaryFile() as sheet:
         file.writelines(read_parts(pipeline, close))
         file.seek(0)
         if as_csv:
-            sheet.writelines(csv_of(aggregate_of(chosen[0], close.aggregates[chosen[0]]), file))
+            sheet.writelines(csv_of(aggregate_of(name, close.aggregates[name]), file))
             sheet.seek(0)
         yield sheet if as_csv else file
 
