@@ -107,12 +107,12 @@ images: ## pin base images and those of monitoring by digest, in deploy/images.e
 clean: ## remove what set-up made
 	rm -rf $(VENV) $(VENV)-docs java/target build dist
 
-$(VENV)/pyvenv.cfg:
+$(VENV)/pyvenv.cfg: .python-version
 	@$(PYTHON) -c 'import sys; sys.exit(not (3, 13) <= sys.version_info[:2] < (3, 15))' 2>/dev/null || \
 		{ echo "surecount needs Python 3.14 or 3.13 as $(PYTHON); name another: make PYTHON=python3.13 …" >&2; exit 2; }
 	@$(CHECK_MACHINE)
 	@echo "making $(VENV) …"
-	@$(PYTHON) -m venv $(VENV) || { rm -f $@; exit 2; }
+	@$(PYTHON) -m venv --clear $(VENV) || { rm -f $@; exit 2; }
 
 $(PACKAGES): requirements.lock pyproject.toml | $(VENV)/pyvenv.cfg
 	@# An archive of the source may lack these two links.
@@ -130,7 +130,7 @@ $(TOOLS): requirements-dev.lock $(PACKAGES)
 
 $(VENV)-docs/.installed: docs/requirements.lock
 	@echo "installing the locked packages of the docs site into $(VENV)-docs …"
-	@$(PYTHON) -m venv $(VENV)-docs
+	@$(PYTHON) -m venv --clear $(VENV)-docs
 	@$(VENV)-docs/bin/python deploy/install.py --no-deps --require-hashes -r docs/requirements.lock
 	@touch $@
 

@@ -179,16 +179,9 @@ def link_jars(lib: Path) -> None:
 
 
 def jars() -> list[Path]:
-    """All jars on Flink's class path. If the wheel has another version of one of ours, ours is used."""
+    """All jars on Flink's class path."""
     home = flink_home()
-    ours = {artifact(jar.name): jar for jar in FLINK_JARS.glob("*.jar")}
-    wheels = [*home.glob("lib/*.jar"), *home.glob("opt/flink-python-*.jar")]
-    return [*(jar for jar in wheels if artifact(jar.name) not in ours), *ours.values()]
-
-
-def artifact(jar: str) -> str:
-    """A jar's name without its version: ``log4j-1.2-api`` for ``log4j-1.2-api-2.25.4.jar``."""
-    return re.sub(r"-\d[^-]*(-\d[\d.]*)?\.jar$", "", jar)
+    return [*home.glob("lib/*.jar"), *home.glob("opt/flink-python-*.jar"), *FLINK_JARS.glob("*.jar")]
 
 
 def client_env(layout: Layout, java: Path) -> dict[str, str]:

@@ -406,7 +406,7 @@ CHECKS: tuple[Check, ...] = (
     Check(
         "logging_versions",
         "the log4j jars here, at the JobManager and at each TaskManager",
-        "Flink's distribution has an older log4j than surecount, and uses it if a lib folder has both",
+        "an older log4j may have known flaws, and Flink uses it if a lib folder has both",
         "replace the log4j jars in every lib folder with the version here",
         flink_rules.logging_versions,
         costly=True,

@@ -20,8 +20,7 @@ from surecount.cli.step_log import LINE
 from surecount.cluster.flink import metrics
 from surecount.cluster.flink.transactions import Transaction, transactions
 from surecount.cluster.kafka import clients, topics
-from surecount.cluster.local.flink import artifact
-from surecount.cluster.local.layout import FLINK_JARS
+from surecount.cluster.local.layout import FLINK_JARS, flink_home
 from surecount.feed.generator.generate import Options, generate
 from surecount.operate.doctor import health
 from surecount.operate.lifecycle.life import Life
@@ -93,13 +92,10 @@ def test_doctor_reports_open_transactions_and_wrong_topic_settings(make: Callabl
     assert f"till: 1 open on {source}, the oldest is till-1 (open for " in findings_of(rows["open_transactions"])
     assert " of 10 min, producer " in blocked
     assert "its workers have python" in findings_of(rows["worker_versions"])
-    # Flink's distribution has an older log4j, and no zstd.
-    shipped = {artifact(jar.name): jar.name for jar in FLINK_JARS.glob("*.jar")}
+    (zstd,), (log4j,) = FLINK_JARS.glob("zstd-jni-*"), flink_home().glob("lib/log4j-core-*")
     for server in ("the JobManager", "TaskManager taskmanager-1"):
-        assert re.search(rf"{server} has .*{shipped['zstd-jni']}", findings_of(rows["jars"]))
-        assert re.search(
-            rf"log4j is {shipped['log4j-core']} here and at .*{server}", findings_of(rows["logging_versions"])
-        )
+        assert re.search(rf"{server} has .*{zstd.name}", findings_of(rows["jars"]))
+        assert re.search(rf"log4j is {log4j.name} here and at .*{server}", findings_of(rows["logging_versions"]))
     assert all(not seen.problems for seen in health.of_jobs(run.flink, [run.job.name]) if seen.id == job)
 
     producer.abort_transaction(30)

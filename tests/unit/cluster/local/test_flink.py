@@ -80,27 +80,3 @@ def test_the_cluster_never_gives_a_job_up() -> None:
 def test_host_and_port_of_a_taskmanager_are_read_from_its_rpc_address() -> None:
     path = "pekko.tcp://flink@taskmanager-1:43357/user/rpc/taskmanager_0"
     assert flink.rpc_address(path) == ("taskmanager-1", 43357)
-
-
-@pytest.mark.parametrize(
-    ("jar", "name"),
-    [
-        ("log4j-1.2-api-2.25.3.jar", "log4j-1.2-api"),
-        ("flink-sql-connector-kafka-5.0.0-2.2.jar", "flink-sql-connector-kafka"),
-        ("zstd-jni-1.5.6-10.jar", "zstd-jni"),
-        ("flink-scala_2.12-2.3.0.jar", "flink-scala_2.12"),
-        ("surecount-flink-2.jar", "surecount-flink"),
-    ],
-)
-def test_the_name_of_a_jar_is_found_without_its_version(jar: str, name: str) -> None:
-    assert flink.artifact(jar) == name
-
-
-def test_no_jar_is_on_a_class_path_in_two_versions(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    wheel, ours = tmp_path / "lib", tmp_path / "ours"
-    for jar in (wheel / "log4j-core-2.25.3.jar", wheel / "flink-dist-2.3.0.jar", ours / "log4j-core-2.25.4.jar"):
-        jar.parent.mkdir(exist_ok=True)
-        jar.touch()
-    monkeypatch.setattr(flink, "flink_home", lambda: tmp_path)
-    monkeypatch.setattr(flink, "FLINK_JARS", ours)
-    assert sorted(jar.name for jar in flink.jars()) == ["flink-dist-2.3.0.jar", "log4j-core-2.25.4.jar"]
