@@ -69,7 +69,8 @@ class TokenServer:
         self.inner_port = inner_port
         self._port = ports.pick({inner_port})
         self.url = f"https://{HOST}:{self._port}{_TOKEN_PATH}"
-        self.jwks_url = f"http://{HOST}:{inner_port}/default/jwks"
+        self.issuer = f"http://{HOST}:{inner_port}/default"
+        self.jwks_url = f"{self.issuer}/jwks"
         write_private(self.secret_file, f"{self.secret}\n")
         secure.make_authority(folder)
         secure.issue(folder, "gate")
@@ -229,6 +230,7 @@ def brokers(tokens: TokenServer, settings: Mapping[str, str] = MappingProxyType(
             f"{listener}.connections.max.reauth.ms": "3600000",
             "sasl.oauthbearer.jwks.endpoint.url": tokens.jwks_url,
             "sasl.oauthbearer.expected.audience": _AUDIENCE,
+            "sasl.oauthbearer.expected.issuer": tokens.issuer,
             **settings,
         }
 
