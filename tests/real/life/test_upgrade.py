@@ -61,7 +61,8 @@ def test_books_balance_after_upgrades_and_a_rollback_under_load(
 
     run = changed(run, lambda text: text.replace(A, A.replace("5 s", "10 s")).replace(B, C))
     assert "Aborted" in run_for(run, "upgrade", stdin="n\n", expect=1)
-    output = run_for(run, "upgrade", "--parallelism", "2", stdin="y\n")
+    # Some records of the load have a bad tax, which only the new aggregate reads.
+    output = run_for(run, "upgrade", "--parallelism", "2", "--accept", "fails_trial", stdin="y\n")
     assert "parallelism: 1 → 2" in output
     second = output.rpartition("runs as ")[2].strip()
 
