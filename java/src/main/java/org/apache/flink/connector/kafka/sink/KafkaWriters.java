@@ -16,8 +16,8 @@ import surecount.sink.ReservedIds;
 /**
  * The writer of an exactly-once Kafka sink, with {@link ReservedIds} and a borrowed admin client.
  *
- * <p>The connector's writer lists open transactions at its start, and never closes its own client. Each restart would
- * leave a thread and connections behind, and the thread would keep the job's classes in the TaskManager forever.
+ * <p>The connector's writer lists open transactions at its start. A client of its own would keep a thread and
+ * connections for each sink and subtask.
  *
  * <p>This class is surecount's. It is in the connector's package, because only there it gets a writer before its start.
  */
@@ -74,7 +74,12 @@ public final class KafkaWriters<T> {
         Internals.set(writer, "namingContext", ids);
         Internals.set(writer, "adminClient", admin);
         Internals.set(writer, "deliveryCallback", callback);
-        writer.initialize();
+        try {
+            writer.initialize();
+        } finally {
+            // The writer would close the client at its end, while other sinks still use it.
+            Internals.set(writer, "adminClient", null);
+        }
     }
 
     /** Adds a finished record to the open transaction. An error shows at the next flush. */
