@@ -60,10 +60,11 @@ def lost_output():
     [channel] = _find("GrpcClientDataChannel")
     [handler] = _find("GrpcStateHandler")
     received = channel._received[handler._context.process_instruction_id]
-    deadline = time.monotonic() + 20
-    while not any(element.is_last for element in [*received.queue]):
-        assert time.monotonic() < deadline, "the bundle's input has not ended"
-        time.sleep(0.01)
+    rest = [received.get(timeout=20)]
+    while not rest[-1].is_last:
+        rest.append(received.get(timeout=20))
+    for element in rest:
+        received.put(element, 0)
     _cancel("/Data")
 
 

@@ -1,6 +1,6 @@
 """A user's job: ``flink run -py two_regions_job.py PIPELINE``.
 
-Besides the pipeline, it has a Python operator in the same slot. Each restarts alone, while the other keeps the worker.
+Besides the pipeline, it has a Python operator in the same slot. Flink could restart each alone.
 """
 
 import sys

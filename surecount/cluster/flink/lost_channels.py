@@ -7,27 +7,35 @@ import re
 _OURS = re.compile(r"lost (?:a|the \w+) channel to the Python worker.*")
 """The text of ``ChannelWatch.java``."""
 
-_WORKER_GONE = "CANCELLED: client cancelled"
+_WORKER_GONE = (
+    "CANCELLED: client cancelled",
+    "CANCELLED: RPC cancelled",
+    "CANCELLED: Python data RPC was cancelled",
+)
 _OF_BEAM = (
-    _WORKER_GONE,
+    *_WORKER_GONE,
+    "CANCELLED: Multiplexer hanging up",
     "CANCELLED: call already cancelled",
     "IllegalStateException: Stream is already completed",
     "IllegalStateException: Stream was terminated by error",
     "IllegalStateException: call is closed",
     "IllegalStateException: Runner closed connection",
     "Python data RPC completed before the worker was closed",
-    "Python data RPC was cancelled",
     "RuntimeError: Channel closed prematurely",
     "grpc._channel._MultiThreadedRendezvous",
 )
 """What gRPC, Beam and PyFlink raise if a task uses a lost channel before the watch has seen the loss."""
 
 
-def plain_cause(cause: str) -> str:
-    """Return the cause of a failure, in plain words if it is a lost channel. Other causes stay as they are."""
-    if ours := _OURS.search(cause):
-        return ours[0]
-    return f"lost a channel to the Python worker: {cause}" if any(text in cause for text in _OF_BEAM) else cause
+def plain_cause(cause: str, *concurrent: str) -> str:
+    """Return the cause of a failure, in plain words if it is a lost channel. Other causes stay as they are.
+
+    All tasks of a worker fail together, and Flink may list first one that knows less than a ``concurrent`` one.
+    """
+    if not (_OURS.search(cause) or any(text in cause for text in _OF_BEAM)):
+        return cause
+    ours = next(filter(None, map(_OURS.search, (cause, *concurrent))), None)
+    return ours[0] if ours else f"lost a channel to the Python worker: {cause}"
 
 
 def fix_of(cause: str) -> str:
@@ -42,7 +50,7 @@ def fix_of(cause: str) -> str:
         )
     if not _OURS.search(cause):
         return ""
-    if "the worker has ended" in cause or _WORKER_GONE in cause:
+    if any(text in cause for text in ("the worker has ended", *_WORKER_GONE)):
         return (
             "a Python worker has ended, perhaps in a decode function or for lack of memory: see its TaskManager's log"
         )

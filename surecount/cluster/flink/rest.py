@@ -305,7 +305,11 @@ class Flink:
     def failures(self, job_id: str, most: int) -> list[Failure]:
         """The ``most`` last failures of a job, oldest first. A JobManager that takes a job over knows none."""
         history = self.get(f"/jobs/{job_id}/exceptions?maxExceptions={most}")["exceptionHistory"]["entries"]
-        return [Failure(entry["timestamp"], plain_cause(innermost(entry["stacktrace"]))) for entry in reversed(history)]
+        failures = []
+        for entry in reversed(history):
+            causes = [innermost(one["stacktrace"]) for one in (entry, *entry.get("concurrentExceptions", ()))]
+            failures.append(Failure(entry["timestamp"], plain_cause(*causes)))
+        return failures
 
     def checkpoints(self, job_id: str) -> dict[str, Any]:
         """Checkpoint statistics: counts, latest and history."""

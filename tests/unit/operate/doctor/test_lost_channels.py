@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 
+from surecount.cluster.flink.lost_channels import plain_cause
 from surecount.cluster.flink.rest import Flink, FlinkJob
 from surecount.operate.doctor import health
 from surecount.operate.doctor.job_rules import check_restarts
@@ -48,3 +49,9 @@ def test_another_cause_stays_as_it_is(monkeypatch):
     thrown = "java.io.IOException: No space left on device"
     job = replace(JOB, restarts=1, restarted_ms=NOW - 9_000, cause=cause_of(thrown, monkeypatch))
     assert (job.cause, check_restarts(job, NOW).mend) == (thrown, "")
+
+
+def test_the_watch_explains_a_loss_that_another_task_has_reported_first() -> None:
+    of_watch = "lost the state channel to the Python worker: its stream was closed"
+    assert plain_cause("CANCELLED: Multiplexer hanging up", "other", f"java.io.IOException: {of_watch}") == of_watch
+    assert plain_cause("ValueError: a price", of_watch) == "ValueError: a price"
