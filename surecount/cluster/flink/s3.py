@@ -104,7 +104,9 @@ def redacted(text: str, environment: Mapping[str, str]) -> str:
     for name in (*_CREDENTIALS, *_ENDPOINT):
         value = environment.get(name, "").rpartition("://")[2].rstrip("/")
         if len(value) >= _MIN_REDACTED:
-            text = text.replace(value, f"${name}")
+            # curl writes an address as "HOST port PORT".
+            for spelling in (value, value.replace(":", " port ")):
+                text = text.replace(spelling, f"${name}")
     return text
 
 
