@@ -82,9 +82,11 @@ def survive(run, job, fault, counted):
     seconds = failure.at_ms / 1000 - float(file.read_text())
     print(f"{fault}: failed after {seconds:.2f} s: {failure.cause}")
     assert 0 <= seconds < LIMIT_S
-    assert all(part in failure.cause for part in CAUSES[fault]), failure.cause
     wait_for_checkpoint(run, counted + 11)
-    assert len(run.flink.failures(job, 16)) == earlier + 1, "one restart gives the job working channels"
+    # By now, all tasks of the worker have told their causes.
+    failures = run.flink.failures(job, 16)[earlier:]
+    assert len(failures) == 1, "one restart gives the job working channels"
+    assert all(part in failures[0].cause for part in CAUSES[fault]), failures
     return counted + 11
 
 
