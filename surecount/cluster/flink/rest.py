@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from base64 import b64encode
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from copy import copy
 from dataclasses import dataclass
 from math import isnan
@@ -85,9 +85,9 @@ def _request(
     session: requests.Session | None = None,
     **options: Any,
 ) -> requests.Response | requests.RequestException:
-    send = requests.request if session is None else session.request
     try:
-        return send(method, url + path, json=body, timeout=_TIMEOUT_S, **options, **tls.of_requests())
+        with LookSession() if session is None else nullcontext(session) as used:
+            return used.request(method, url + path, json=body, timeout=_TIMEOUT_S, **options, **tls.of_requests())
     except requests.RequestException as error:
         return error
 

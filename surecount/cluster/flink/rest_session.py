@@ -2,10 +2,26 @@
 
 from __future__ import annotations
 
+from functools import cached_property
+from ssl import SSLContext
 from typing import Any
 from urllib.parse import urlsplit
 
 import requests
+from requests.adapters import HTTPAdapter
+from urllib3.util import create_urllib3_context
+
+from surecount._util.tls import accepting_usual_authorities
+
+
+class _Tls(HTTPAdapter):
+    @cached_property
+    def _context(self) -> SSLContext:
+        return accepting_usual_authorities(create_urllib3_context())
+
+    def build_connection_pool_key_attributes(self, request: Any, verify: Any, cert: Any = None) -> Any:
+        host, pool = super().build_connection_pool_key_attributes(request, verify, cert)
+        return host, {**pool, "ssl_context": self._context}
 
 
 class LookSession(requests.Session):
@@ -13,6 +29,7 @@ class LookSession(requests.Session):
 
     def __init__(self) -> None:
         super().__init__()
+        self.mount("https://", _Tls())
         self._merged: dict[object, Any] = {}
 
     def merge_environment_settings(self, url: Any, proxies: Any, stream: Any, verify: Any, cert: Any) -> Any:

@@ -13,6 +13,7 @@ from collections.abc import Sequence
 
 from confluent_kafka import KafkaError
 
+from surecount._util.tls import client_context
 from surecount.cluster.kafka import token_command
 from surecount.cluster.kafka.rights import Kind, Right, principal
 from surecount.cluster.kafka.security import for_librdkafka
@@ -151,7 +152,7 @@ def _tls_problem(kafka: Kafka, text: str) -> str | None:
     if address is None:
         return None
     config = for_librdkafka(kafka)
-    context = ssl.create_default_context(cafile=config.get("ssl.ca.location"))
+    context = client_context(config.get("ssl.ca.location"))
     if "ssl.certificate.location" in config:
         context.load_cert_chain(config["ssl.certificate.location"], config["ssl.key.location"])
     try:

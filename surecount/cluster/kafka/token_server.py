@@ -15,6 +15,7 @@ from urllib.parse import quote_plus, urlencode
 
 from surecount._util import http_client
 from surecount._util.foreign_text import visible
+from surecount._util.tls import client_context
 from surecount.cluster.kafka.security import for_librdkafka, password
 from surecount.model.config import Kafka
 
@@ -85,7 +86,7 @@ def _post(config: dict[str, str]) -> tuple[int, dict[str, Any]]:
     form = {"grant_type": "client_credentials"}
     if scope := config.get(f"{_OF_CLIENT}scope"):
         form["scope"] = scope
-    tls = ssl.create_default_context(cafile=config.get("https.ca.location"))
+    tls = client_context(config.get("https.ca.location"))
     url = config[f"{_OF_CLIENT}token.endpoint.url"]
     status, body = http_client.exchange(url, headers, urlencode(form).encode(), tls, _TIMEOUT_S, _MAX_ANSWER_BYTES)
     return status, _object(body)

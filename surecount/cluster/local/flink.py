@@ -21,6 +21,7 @@ from urllib.parse import urlsplit
 
 import requests
 
+from surecount.cluster.flink.rest_session import LookSession
 from surecount.cluster.flink.rest_tls import RestTls
 from surecount.cluster.local import jvm, python_workers
 from surecount.cluster.local.layout import FLINK_CONF, FLINK_JARS, FLINK_LIB, Layout, flink_home
@@ -313,7 +314,7 @@ def registered_taskmanagers(url: str, timeout_s: float = 2.0) -> set[str] | None
     TaskManager until its heartbeat times out, under the id of its successor. So a TaskManager counts only if a server
     listens at its address.
     """
-    with requests.Session() as session:
+    with LookSession() as session:
         session.trust_env = False  # no proxy for local addresses
         try:
             answer = session.get(f"{url}/taskmanagers", timeout=timeout_s, **RestTls.from_environment().of_requests())

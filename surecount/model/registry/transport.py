@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 
 from surecount._util import credentials
 from surecount._util.foreign_text import visible
+from surecount._util.tls import client_context
 from surecount.errors import SurecountError
 from surecount.model.registry.schemas import Registry, UnavailableError
 
@@ -111,7 +112,7 @@ class Transport:
 
 def _tls(registry: Registry) -> ssl.SSLContext:
     ca_file = credentials.checked_ca_file(registry.ca_file, f"{_TABLE}.ca_file") if registry.ca_file else None
-    context = ssl.create_default_context(cafile=ca_file)
+    context = client_context(ca_file)
     if registry.cert_file and registry.key_file:
         certificate = credentials.path_of(registry.cert_file, f"{_TABLE}.cert_file")
         try:
