@@ -27,7 +27,7 @@ class Kept:
 
 def kept_by(pid: int) -> Kept:
     """Collect garbage twice, because objects with cleaners need that, and count."""
-    commands = "GC.run\nGC.run\nVM.classloader_stats\nGC.heap_info\nThread.print\n"
+    commands = "GC.run\nGC.run\nVM.classloader_stats\nVM.metaspace basic\nThread.print\n"
     jcmd = find_java().resolve().with_name("jcmd")
     printed = subprocess.run(
         [jcmd, str(pid), "-f", "/dev/stdin"], input=commands, capture_output=True, text=True, check=True, timeout=300
