@@ -64,3 +64,6 @@ def dump(name: str, pid: int) -> None:
     jcmd = beside_java if beside_java.exists() else Path("jcmd")  # for a JRE, that of any JDK in PATH
     file = archive(kind_of(name))
     subprocess.run([jcmd, str(pid), "VM.cds", "dynamic_dump", file], stdout=subprocess.DEVNULL, timeout=60, check=True)
+    # Java 25 may crash at its next lambda after a dump, before it has renamed the finished file.
+    if (finished := file.with_name(f"{file.name}.temp")).exists():
+        finished.replace(file)
