@@ -5,6 +5,7 @@ import java.lang.invoke.MethodType;
 import java.net.InetAddress;
 import java.net.InetSocketAddress;
 import java.util.Arrays;
+import org.apache.flink.util.NetUtils;
 
 /**
  * Starts a JobManager or TaskManager of a local stack, so that a server that names only its port listens on loopback.
@@ -27,6 +28,9 @@ public final class Loopback {
     }
 
     private static void replaceAnyAddress() {
+        // Flink notes this address once. If a server has it, clients are sent to the machine's name instead, which
+        // may be another address, or none.
+        NetUtils.getWildcardIPAddress();
         InetAddress loopback = InetAddress.getLoopbackAddress();
         Object addresses = Internals.get(loopback, "impl");
         Internals.set(addresses, "anyLocalAddress", loopback);

@@ -1,10 +1,12 @@
 package surecount;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertNotEquals;
 
 import java.net.InetSocketAddress;
 import java.nio.channels.ServerSocketChannel;
 import java.nio.file.Path;
+import org.apache.flink.util.NetUtils;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
@@ -16,6 +18,7 @@ class LoopbackTest {
         public static void main(String[] arguments) throws Exception {
             try (ServerSocketChannel server = ServerSocketChannel.open().bind(new InetSocketAddress(0))) {
                 InetSocketAddress address = (InetSocketAddress) server.getLocalAddress();
+                assertNotEquals(NetUtils.getWildcardIPAddress(), address.getAddress().getHostAddress());
                 System.out.print(address.getAddress().getHostAddress() + " " + String.join(" ", arguments));
             }
         }
