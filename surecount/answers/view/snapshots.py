@@ -37,8 +37,8 @@ _NOTES = {
     NOT_MERGED: "distinct is null in rows that cover several keys or windows, as a value may be in more than one; "
     + HOW_TO_ASK,
     LOWER_BOUND: "distinct is a lower bound where it is marked so: records came very late, and their values may be new",
-    UNSETTLED: "measures that are marked as unsettled may have void events, or count a value twice: `surecount "
-    "void PIPELINE --settle` settles them, or says why it cannot",
+    UNSETTLED: "measures that are marked as unsettled may have void events, or count a value twice: after their "
+    "window has ended, `surecount close` or `surecount void PIPELINE --settle` settles them, or says why it cannot",
 }
 """What an answer says if one of its rows has this member."""
 _NEGATIVE_LATE = "late is the change of count since the result: it is negative where a void or recount took records out"

@@ -89,7 +89,10 @@ def deploy(
     except SurecountError as error:
         if "--accept" not in str(error):
             raise
-        hint = "`deploy` takes no --accept: give it once to the command of the refused step, and then deploy again"
+        hint = (
+            "`deploy` takes no --accept: give it once to `upgrade`, or to `start`, `recount` or `rebuild` if that step "
+            "was refused, and then deploy again"
+        )
         raise SurecountError(str(error), hint, exit_code=error.exit_code) from error
 
 
