@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ssl
+from pathlib import Path
 
 
 def accepting_usual_authorities(context: ssl.SSLContext) -> ssl.SSLContext:
@@ -14,6 +15,6 @@ def accepting_usual_authorities(context: ssl.SSLContext) -> ssl.SSLContext:
     return context
 
 
-def client_context(ca_file: str | None) -> ssl.SSLContext:
+def client_context(ca_file: str | Path | None) -> ssl.SSLContext:
     """A context that trusts the authorities in a file, or else the system's."""
     return accepting_usual_authorities(ssl.create_default_context(cafile=ca_file))
