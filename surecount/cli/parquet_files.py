@@ -48,7 +48,7 @@ def save_statement(path: Path, pipeline: Pipeline, close: Close, aggregate: str 
     name = stored.chosen_aggregate(close, aggregate)
     shape = aggregate_of(name, close.aggregates[name])
     with stored.exported(pipeline, close) as lines:
-        rows = ({**row, "avg_of": row.get("avg", {})} for row in rows_in(shape, lines))
+        rows = map(parquet.as_answered, rows_in(shape, lines))
         save_rows(path, queries.parse(pipeline, shape), rows)
 
 

@@ -15,10 +15,11 @@ from surecount.answers.view.entries import AS_OF, OPEN, PARTIAL
 from surecount.answers.view.queries import Query
 from surecount.answers.view.sheets import Row, cells_of, columns_of
 from surecount.errors import SurecountError
-from surecount.history.outputs.measures import LATEST_TIME, LOWER_BOUND, PARTIAL_MEASURES, UNSETTLED
+from surecount.history.outputs.measures import KINDS, LOWER_BOUND, PARTIAL_MEASURES, UNSETTLED
 from surecount.model.spec import MAX_DIGITS, Aggregate, Field
 
 _ROWS_AT_ONCE = 20_000
+_RATIOS = [name for name, kind in KINDS.items() if kind.ratio]
 _INCOMPLETE = "incomplete"
 _MARKS = (LOWER_BOUND, UNSETTLED, PARTIAL_MEASURES, PARTIAL, _INCOMPLETE)
 
@@ -35,8 +36,10 @@ _COUNT = _Type(pa.int64(), int)
 _FLAG = _Type(pa.bool_(), bool)
 _TEXT = _Type(pa.string(), str)
 _BY_MEMBER = {
-    **dict.fromkeys(("start", "end", AS_OF, LATEST_TIME), _TIME),
-    **dict.fromkeys(("count", "late", "distinct", "avg_count"), _COUNT),
+    **dict.fromkeys(("start", "end", AS_OF), _TIME),
+    **{kind.time_role: _TIME for kind in KINDS.values() if kind.time_role},
+    **dict.fromkeys(("count", "late"), _COUNT),
+    **{role: _COUNT for kind in KINDS.values() for role in kind.counting_roles},
     **dict.fromkeys((OPEN, PARTIAL, _INCOMPLETE), _FLAG),
     **dict.fromkeys((LOWER_BOUND, UNSETTLED, PARTIAL_MEASURES), _TEXT),
 }
@@ -67,6 +70,11 @@ def write(file: IO[bytes], query: Query, rows: Iterable[Row]) -> Written:
     return Written(total, marked)
 
 
+def as_answered(row: Row) -> Row:
+    """A row of a statement, with the terms of its averages where an answer has them."""
+    return {**row, **{f"{name}_of": row.get(name, {}) for name in _RATIOS}}
+
+
 def _columns(query: Query) -> dict[str, str]:
     """Those of CSV, with all marks, and without local times and rounded averages.
 
@@ -75,7 +83,7 @@ def _columns(query: Query) -> dict[str, str]:
     columns: dict[str, str] = {}
     of_sheet = columns_of(query, [dict.fromkeys(_MARKS)])
     for head, column in (*of_sheet.items(), (_INCOMPLETE, _INCOMPLETE)):
-        if column.partition(".")[0] in ("local_start", "avg"):
+        if column.partition(".")[0] in ("local_start", *_RATIOS):
             continue
         name = {"start": "window_start", "end": "window_end"}.get(column, head.replace(".", "_"))
         while name.casefold() in map(str.casefold, columns):

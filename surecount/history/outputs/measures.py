@@ -70,6 +70,7 @@ class Kind:
     - ``is_mergeable``: whether it can be merged over keys and windows.
     - ``time_role``: the role, and the member of outputs, with the event time of the value.
     - ``ratio``: the roles whose quotient answers show and sort by.
+    - ``counting_roles``: the shown roles that hold a number of values, whatever type the field has.
     """
 
     name: ClassVar[MeasureKind]
@@ -79,6 +80,7 @@ class Kind:
     is_mergeable: ClassVar[bool] = True
     time_role: ClassVar[str | None] = None
     ratio: ClassVar[tuple[str, ...]] = ()
+    counting_roles: ClassVar[tuple[str, ...]] = ()
 
     def roles(self) -> dict[str, Role]:
         """Its roles by name, in the order of columns."""
@@ -210,6 +212,7 @@ class _Avg(Additive):
 
     name, presence = "avg", "avg_count"
     shown_roles = ratio = ("avg_sum", "avg_count")
+    counting_roles = ("avg_count",)
 
     def roles(self) -> dict[str, Role]:
         return {
@@ -330,6 +333,7 @@ class _Distinct(Kind):
     """A correction has the number of values that were new in its key and window. So only these are added."""
 
     name, presence, shown_roles, is_mergeable = "distinct", "distinct", ("distinct",), False
+    counting_roles = ("distinct",)
 
     def roles(self) -> dict[str, Role]:
         counted = "number of distinct values of {}; never add up rows"
