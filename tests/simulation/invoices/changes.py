@@ -154,6 +154,7 @@ HARMLESS = {
     "Topics.clean Topics.dropped Topics.running": "one rule refuses all other outputs, and `layout.outputs` draws it",
     "Performance.worker_memory Performance.replace_internals": "they apply to a worker's process, and to no record",
     "Sink.max_record": "it shortens the copy of a reject",
+    "Aggregate.close": "it is the default of `close --aggregate`, and no job reads it",
 }
 """Patterns of settings that decide no number, by the class that defines them."""
 
