@@ -92,6 +92,22 @@ def test_numbers_are_exact_and_times_are_timestamps():
     ]
 
 
+def test_a_row_of_a_statement_keeps_its_average_and_its_latest_value():
+    query = question(key=[], sum=[PRICE], avg=["usage.price"], latest=["usage.price"])
+    row = WINDOW | {
+        "sum": {"usage.price": "0.300000000"},
+        "avg": {"usage.price": {"sum": "0.300000000", "count": 2}},
+        "latest": {"usage.price": "0.100000000"},
+        "latest_time": {"usage.price": "2026-03-01T00:30:00Z"},
+    }
+
+    [written] = table_of(query, [parquet.as_answered(row)]).to_pylist()
+
+    assert (written["avg_sum_usage_price"], written["avg_count_usage_price"]) == (Decimal("0.3"), 2)
+    assert written["latest_usage_price"] == Decimal("0.1")
+    assert written["latest_time_usage_price"] == datetime(2026, 3, 1, 0, 30, tzinfo=UTC)
+
+
 def test_fields_with_like_names_keep_their_own_columns():
     query = question(key=["a.b", "a_b", "A_B"])
     table = table_of(query, [WINDOW | {"key": {"a.b": "1", "a_b": "2", "A_B": "3"}}])
