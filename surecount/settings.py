@@ -52,6 +52,10 @@ class Aggregate(TypedDict, total=False):
     """How often the changed totals of open windows are written to `topics.running`. Without it, they are not."""
     close: bool
     """If false, periods leave it out, unless `--aggregate` names it. It is no rule, so it needs no deploy."""
+    keep: str | None
+    """How long the view keeps its windows, in event time. Without it, `view.keep` holds."""
+    publish: str | None
+    """The compacted topic to which the view writes each total whenever it changes."""
 
 
 class Audit(TypedDict, total=False):

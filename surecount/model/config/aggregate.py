@@ -11,18 +11,20 @@ from surecount.model import spec as specs
 from surecount.model.config.base import Model
 from surecount.model.config.conditions import Condition
 from surecount.model.config.fields import KeyField, SumField, ValueField, key_field, sum_field
-from surecount.model.config.names import AggregateName, FieldPath
+from surecount.model.config.names import AggregateName, FieldPath, TopicName
 from surecount.model.config.units import duration
 from surecount.model.config.windows import Anchor, WindowLength, ZoneName, window_of
 from surecount.model.measure_traits import TRAITS, MeasureKind
 
+NO_RULES = ("close", "keep", "publish")
+"""The settings of an aggregate that no job reads. They are never stored, so a change needs no deploy."""
 _NUMBERS = ("int", "decimal", "float")
 
 
 class Aggregate(Model):
     """Count records and measure fields, per key and tumbling window."""
 
-    dumped_if_set = ("where", *specs.MEASURE_KINDS[1:], "zone", "anchor", "running", "close")
+    dumped_if_set = ("where", *specs.MEASURE_KINDS[1:], "zone", "anchor", "running", *NO_RULES)
 
     name: AggregateName
     """Name of the aggregate in results. State is kept under it, so a renamed aggregate starts from nothing."""
@@ -53,6 +55,10 @@ class Aggregate(Model):
     """How often the changed totals of open windows are written to `topics.running`. Without it, they are not."""
     close: bool = True
     """If false, periods leave it out, unless `--aggregate` names it. It is no rule, so it needs no deploy."""
+    keep: duration("1 min", "36500 d") | None = None  # type: ignore[valid-type]
+    """How long the view keeps its windows, in event time. Without it, `view.keep` holds."""
+    publish: TopicName | None = None
+    """The compacted topic to which the view writes each total whenever it changes."""
 
     # Not a setting: the run ledger keeps them.
     _rules: tuple[specs.ZoneRules, ...] = PrivateAttr(())

@@ -194,6 +194,9 @@ class Pipeline(Model):
         topics = [(self.kafka_of(p).bootstrap_servers, topic) for p in self.pathways for topic in p.topics]
         topics += [(self.kafka.bootstrap_servers, topic) for job in self.jobs for topic in job.outputs]
         topics += [(self.kafka.bootstrap_servers, self.topics.replay)] if self.deduplicates else []
+        if published := [*self.published.values()]:
+            others = {*self.journal_topics, self.sent_files_topic} - {topic for _, topic in topics}
+            topics += [(self.kafka.bootstrap_servers, topic) for topic in (*published, *others)]
         if twice := next((t for t in topics if topics.count(t) > 1), None):
             raise ValueError(f"topic {twice[1]!r} is named twice; every source and every output needs its own topic")
         return self
@@ -201,7 +204,7 @@ class Pipeline(Model):
     @model_validator(mode="after")
     def _pattern_matches_no_output(self) -> Self:
         pattern = self.source.topic_pattern
-        own = filter(None, self.topics.model_dump().values())
+        own = [*filter(None, self.topics.model_dump().values()), *self.published.values()]
         if topic := next((name for name in (*own, *_INTERNAL_TOPICS) if matches(pattern, name)), None):
             whose = "Kafka's" if topic in _INTERNAL_TOPICS else "the pipeline's"
             raise ValueError(
@@ -267,6 +270,11 @@ class Pipeline(Model):
     def has_running(self) -> bool:
         """Whether an aggregate has running totals."""
         return any(aggregate.running is not None for aggregate in self.aggregate)
+
+    @property
+    def published(self) -> dict[str, str]:
+        """The topics to which the view writes totals, by aggregate. They are the same in every generation."""
+        return {aggregate.name: aggregate.publish for aggregate in self.aggregate if aggregate.publish}
 
     @property
     def dropped_topic(self) -> str:

@@ -6,6 +6,7 @@ from copy import deepcopy
 from typing import Any
 
 from surecount.model.config import Kafka, Pathway, Pipeline, parse
+from surecount.model.config.aggregate import NO_RULES
 from surecount.model.config.generations import default_topic
 from surecount.model.config.kept_rules import KeptRules, following
 
@@ -14,12 +15,13 @@ def config_of(pipeline: Pipeline) -> dict[str, Any]:
     """The whole configuration of a pipeline, with defaults, but without ``properties``, which may hold secrets.
 
     It also lacks ``state.placement``. A run records the placement that it has, whether or not the file states it.
-    And it lacks ``aggregate.close``, which no job reads.
+    And it lacks the settings of aggregates that no job reads.
     """
     content = pipeline.model_dump(mode="json")
     content["state"].pop("placement", None)
     for aggregate in content["aggregate"]:
-        aggregate.pop("close", None)
+        for name in NO_RULES:
+            aggregate.pop(name, None)
     content["kafka"].pop("properties", None)
     for pathway in content["source"]["pathway"]:
         pathway.pop("properties", None)
@@ -53,8 +55,8 @@ def with_rest_of(stored: Pipeline, present: Pipeline) -> Pipeline:
     kept = {name: getattr(present.topics, name) for name in ("journal", "periods", "retention")}
     topics = stored.topics.model_copy(update=kept)
     tables = {name: getattr(present, name) for name in ("view", "spool", "audit")}
-    left_out = {aggregate.name for aggregate in present.aggregate if not aggregate.close}
-    aggregates = [one.model_copy(update={"close": False}) if one.name in left_out else one for one in stored.aggregate]
+    unstored = {aggregate.name: aggregate.model_dump(include={*NO_RULES}) for aggregate in present.aggregate}
+    aggregates = [aggregate.model_copy(update=unstored.get(aggregate.name)) for aggregate in stored.aggregate]
     return stored.model_copy(update={"topics": topics, "aggregate": aggregates, **tables})
 
 

@@ -21,7 +21,7 @@ _EXPANDED = (
     "name",
     *("kafka.bootstrap_servers", "source.pathway.bootstrap_servers", "source.registry.url", "*.security.token_url"),
     *("source.topics", "source.pathway.topics", "view.store", "view.alternate.store", "audit.store"),
-    "source.schema_file",
+    *("source.schema_file", "aggregate.publish"),
 )
 _CREDENTIALS = ("*.security.*_file", "source.registry.*_file", "view.*_file", "spool.*_file")
 """A variable that is the folder of such a path stays. Each machine that opens the file has its own value."""
