@@ -22,8 +22,9 @@ from surecount.engine.decoding.samples import Sample as RawRecord
 from surecount.errors import SurecountError
 from surecount.feed.draft import sample as samples
 from surecount.feed.draft import text
-from surecount.feed.draft.guess import REPEATED_IDS, WARNING, Wishes, guess
+from surecount.feed.draft.guess import REPEATED_IDS, Wishes, guess
 from surecount.feed.draft.sample import Sample
+from surecount.feed.draft.table import WARNING
 from surecount.feed.send.reading import Reading
 from surecount.model import config
 from surecount.model.config import Kafka
@@ -63,7 +64,9 @@ def new(
     key: Annotated[list[str] | None, _choice("--key", "FIELD", "Group by this field. Repeatable.")] = None,
     no_key: Annotated[bool, _choice("--no-key", None, "Make one total for each window.")] = False,
     sums: Annotated[list[str] | None, _choice("--sum", "FIELD", "Sum this field. Repeatable.")] = None,
-    window: Annotated[str | None, _choice("--window", "LENGTH", "Use windows of this length, such as '1 h'.")] = None,
+    window: Annotated[
+        list[str] | None, _choice("--window", "LENGTH", "Use windows of this length, such as '1 h'. Repeatable.")
+    ] = None,
     event_id: Annotated[
         list[str] | None, _choice("--event-id", "FIELD", "Remove duplicates by this field. Repeatable.")
     ] = None,
@@ -100,7 +103,7 @@ def new(
     config.check_name(name)
     keys = () if no_key else tuple(key) if key else None
     summed, ids = tuple(sums) if sums else None, tuple(event_id or ())
-    wishes = Wishes(time, time_format, zone, keys, summed, window, ids, counts_repeats=bool(accept))
+    wishes = Wishes(time, time_format, zone, keys, summed, tuple(window or ()), ids, counts_repeats=bool(accept))
     known = _registry(
         url=registry, username=username, password_file=password_file, password_env=password_env, ca_file=ca_file,
         token_file=token_file, cert_file=cert_file, key_file=key_file,
@@ -165,7 +168,7 @@ def _drafted(name: str, servers: str, topic: str, sample: Sample, wishes: Wishes
     out.print(Trimmed(shown), "")
     for note in sample.notes:
         out.print(note, style="yellow", soft_wrap=True)
-    for part in (draft.source, draft.aggregate):
+    for part in (draft.source, draft.aggregate, *draft.shorter):
         for setting, remarks in part.remarks.items():
             value = f" = {part.settings[setting]}" if setting == "window" else ""
             style = "yellow" if any(remark.startswith(WARNING) for remark in remarks) else None

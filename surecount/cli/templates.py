@@ -35,6 +35,8 @@ name = "per_customer"
 key = ["customer"]           # dots reach into nested objects; {{ field = "shop", type = "int" }}
 sum = ["amount"]             # int; or {{ field = "tax", type = "decimal", scale = 2 }}, type = "float"
 window = "1 min"             # records are always counted
+# close = false              # beside an aggregate for the bill: leave this one out of periods
+# keep = "14 d"              # and let the view delete its old windows
 
 [checkpoint]
 interval = "10 s"            # results become readable at checkpoints

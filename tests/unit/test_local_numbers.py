@@ -84,7 +84,7 @@ def changes(name, values, *, has_schema=True):
 
 def drafted(values, zone):
     found = sample.of_values("the topic", values, None)
-    return text.pipeline_file("t", "b:1", found, guess(found, Wishes(zone=zone, window="1 month"), "in"))
+    return text.pipeline_file("t", "b:1", found, guess(found, Wishes(zone=zone, windows=("1 month",)), "in"))
 
 
 @pytest.mark.parametrize(

@@ -14,17 +14,16 @@ from pydantic import TypeAdapter, ValidationError
 from surecount._util import clock
 from surecount._util.wording import agreeing, plural
 from surecount.errors import SurecountError
-from surecount.feed.draft import changes, event_time, measures, row_checks, sum_checks, table_options, units
+from surecount.feed.draft import changes, event_time, measures, row_checks, sum_checks, table_options, units, windows
 from surecount.feed.draft.columns import Column, Value, text_of
 from surecount.feed.draft.event_time import Times
 from surecount.feed.draft.sample import Sample
+from surecount.feed.draft.table import Table
 from surecount.model.config import format_duration
-from surecount.model.config.aggregate import Aggregate
 from surecount.model.config.fields import EventTimeField
 from surecount.model.config.names import FieldPath
 from surecount.model.config.windows import memory_of
 
-WARNING = "Warning:"
 REPEATED_IDS = "repeated_ids"
 """The code with which ``--accept`` says that records count although they repeat an id."""
 
@@ -45,33 +44,21 @@ class Wishes:
     zone: str | None = None
     keys: tuple[str, ...] | None = None
     sums: tuple[str, ...] | None = None
-    window: str | None = None
+    windows: tuple[str, ...] = ()
     event_id: tuple[str, ...] = ()
     counts_repeats: bool = False
 
 
 @dataclass
-class Table:
-    """The settings of a TOML table, and the remarks above each."""
-
-    settings: dict[str, Any] = field(default_factory=dict)
-    remarks: dict[str, list[str]] = field(default_factory=dict)
-
-    def remark(self, setting: str, text: str) -> None:
-        """Add a remark to a setting."""
-        self.remarks.setdefault(setting, []).append(text)
-
-    def warn(self, setting: str, text: str) -> None:
-        """Add a remark on something in the sample that may make the numbers wrong."""
-        self.remark(setting, f"{WARNING} {text}")
-
-
-@dataclass
 class Draft:
-    """The tables of a pipeline file, the role of each used field, and the type of each field that holds times."""
+    """The tables of a pipeline file, the role of each used field, and the type of each field that holds times.
+
+    ``aggregate`` has the longest windows, and ``shorter`` are its copies for the other ones.
+    """
 
     source: Table = field(default_factory=Table)
     aggregate: Table = field(default_factory=Table)
+    shorter: list[Table] = field(default_factory=list)
     roles: dict[Column, str] = field(default_factory=dict)
     times: set[Column] = field(default_factory=set)
 
@@ -88,6 +75,7 @@ def guess(sample: Sample, wishes: Wishes, topic: str) -> Draft:
 class _Guess:
     def __init__(self, sample: Sample, wishes: Wishes, topic: str) -> None:
         self._sample, self._wishes, self.draft = sample, wishes, Draft()
+        self._zone = wishes.zone or "UTC"
         self._by_name = {column.name: column for column in sample.columns}
         self._source, self._aggregate = self.draft.source, self.draft.aggregate
         self._refuted_ids: list[Column] = []
@@ -105,7 +93,9 @@ class _Guess:
         keys = self._keys()
         sums = self._sums()
         self._check_sums(sums, keys, ids, times)
-        window_ms = self._window(times)
+        lengths = self._lengths(times)
+        self.draft.shorter = windows.shorter_copies(self._aggregate, lengths, self._zone)
+        window_ms = windows.parsed(lengths[0], self._zone).length_ms
         if ids:
             self._horizon(window_ms, behind_ms, has_times=times is not None)
         if (largest := max(map(len, sample.records))) > _DEFAULT_MAX_VALUE:
@@ -343,8 +333,8 @@ class _Guess:
         # The updates of a table are filtered, and records with an event id are told apart by it.
         may_be_versions = not ids and self._changes is None
         # A stream's total has the time of its window, and may have that of its update, too.
-        windows = [column for column in self._columns if column in self.draft.times and row_checks.is_of_window(column)]
-        time = windows[0] if windows else times and times.column
+        bounds = [column for column in self._columns if column in self.draft.times and row_checks.is_of_window(column)]
+        time = bounds[0] if bounds else times and times.column
         if time and may_be_versions and (versions := row_checks.versions(time, sums, keys, self._unused())):
             say = self._aggregate.warn if versions.are_likely else self._aggregate.remark
             say("sum", versions.text)
@@ -469,23 +459,17 @@ class _Guess:
             aggregate.remark("sum", "Each scale leaves room for more decimals than the sample has.")
         return sums
 
-    def _window(self, times: Times | None) -> int:
-        window = self._wishes.window
-        if window is None:
-            span_ms = max(times.ms.values()) - min(times.ms.values()) if times else 0
-            are_dates = times is not None and len({ms % _DAY for ms in times.ms.values()}) == 1 and span_ms > 0
-            window = (
-                "1 d" if span_ms > 3 * _DAY or are_dates or not times else "1 h" if span_ms > 3 * _HOUR else "1 min"
-            )
-            why = f", since the sample spans {_about(span_ms)}" if times else ""
-            self._aggregate.remark("window", f"Assumed{why}. Windows are aligned to {self._wishes.zone or 'UTC'}.")
-        self._aggregate.settings["window"] = window
-        zone = {"zone": self._wishes.zone} if self._wishes.zone not in (None, "UTC") else {}
-        self._aggregate.settings |= zone
-        try:
-            return Aggregate.model_validate({"name": "a", "key": [], "window": window, **zone}).windows.length_ms
-        except ValidationError as error:
-            raise SurecountError(f"--window: {error.errors()[0]['msg'].removeprefix('Value error, ')}") from error
+    def _lengths(self, times: Times | None) -> list[str]:
+        """The lengths of the windows, the longest first."""
+        if self._wishes.windows:
+            return windows.longest_first(self._wishes.windows, self._zone)
+        span_ms = max(times.ms.values()) - min(times.ms.values()) if times else 0
+        are_dates = times is not None and len({ms % _DAY for ms in times.ms.values()}) == 1 and span_ms > 0
+        why = f", since the sample spans {_about(span_ms)}" if times else ""
+        self._aggregate.remark("window", f"Assumed{why}. Windows are aligned to {self._zone}.")
+        if span_ms > 3 * _DAY or are_dates or not times:
+            return ["1 d"]
+        return ["1 h" if span_ms > 3 * _HOUR else "1 min"]
 
 
 def _style(time_format: str | None, unit: str) -> dict[str, Any]:

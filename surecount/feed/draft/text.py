@@ -6,8 +6,9 @@ import textwrap
 
 from surecount._util.foreign_text import visible
 from surecount.feed.draft.columns import Column
-from surecount.feed.draft.guess import Draft, Table
+from surecount.feed.draft.guess import Draft
 from surecount.feed.draft.sample import Sample
+from surecount.feed.draft.table import Table
 from surecount.model.config.setting_changes import toml_value
 
 _WIDTH = 100
@@ -26,7 +27,8 @@ def pipeline_file(name: str, servers: str, sample: Sample, draft: Draft) -> str:
     lines += _table("[source]", draft.source)
     if sample.registry is not None:
         lines += _table("[source.registry]", Table(sample.registry.model_dump(exclude_none=True)))
-    lines += _table("[[aggregate]]", draft.aggregate)
+    for aggregate in (draft.aggregate, *draft.shorter):
+        lines += _table("[[aggregate]]", aggregate)
     if others := [row[:4] for row in listed(sample, draft) if not row[4]]:
         rows = [("Other fields", "type", "null", "values"), *others]
         width = max(len(row[0]) for row in rows)

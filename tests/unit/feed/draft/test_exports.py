@@ -86,7 +86,7 @@ def test_two_currencies_are_not_added_up(totals):
 
 
 def test_a_date_gets_its_time_of_day(totals):
-    found = totals("Date,Time,amount\n2024-03-02,08:15:00,1\n2024-03-02,17:40:00,2\n", window="1 h")
+    found = totals("Date,Time,amount\n2024-03-02,08:15:00,1\n2024-03-02,17:40:00,2\n", windows=("1 h",))
     assert found == {"2024-03-02T08:00:00Z": 1, "2024-03-02T17:00:00Z": 2}
 
 
@@ -94,7 +94,7 @@ def test_a_date_gets_its_time_of_day(totals):
     "cell", [" 2024-03-13 08:00:00\t", " 2024-03-13 23:00 to 2024-03-14 00:00", "03/13/2024 as of 03/12/2024"]
 )
 def test_padded_dates_and_periods_do_not_count_as_today(totals, cell):
-    assert totals(f"date,amount\n{cell},1\n", window="1 d") == {"2024-03-13T00:00:00Z": 1}
+    assert totals(f"date,amount\n{cell},1\n", windows=("1 d",)) == {"2024-03-13T00:00:00Z": 1}
 
 
 @pytest.mark.parametrize(
@@ -123,7 +123,7 @@ def test_a_long_id_is_no_sum(tmp_path):
 
 
 def test_the_zone_reaches_the_window(totals):
-    found = totals("date,amount\n2024-02-29,1\n2024-03-01,10\n", window="1 month", zone="Europe/Berlin")
+    found = totals("date,amount\n2024-02-29,1\n2024-03-01,10\n", windows=("1 month",), zone="Europe/Berlin")
     assert found == {"2024-01-31T23:00:00Z": 1, "2024-02-29T23:00:00Z": 10}
 
 
@@ -136,7 +136,7 @@ def test_a_year_that_may_come_first_is_a_question_only_with_dashes(totals):
 
 @pytest.mark.parametrize("dates", [("13/03/24", "14/03/24"), ("13.03.24", "14.03.24"), ("03/13/24", "03/14/24")])
 def test_close_days_show_that_the_year_is_last(totals, dates):
-    found = totals("date,amount\n{},1\n{},2\n".format(*dates), window="1 d")
+    found = totals("date,amount\n{},1\n{},2\n".format(*dates), windows=("1 d",))
     assert found == {"2024-03-13T00:00:00Z": 1, "2024-03-14T00:00:00Z": 2}
 
 

@@ -75,10 +75,10 @@ def test_a_date_that_may_have_the_day_or_the_month_first_needs_a_format(drafted)
 
 def test_ids_need_a_setting_only_if_the_defaults_are_too_short(drafted):
     records = [{"event_id": f"e{number}", "ts": 1709287200000 - number * DAY} for number in range(4)]
-    source, _, _ = drafted(records, window="7 d")
+    source, _, _ = drafted(records, windows=("7 d",))
     assert source["event_id"] == ["event_id"]
     assert not {"deduplicate", "horizon", "remember"} & {*source}
-    source, _, _ = drafted([records[0], {"event_id": "old", "ts": records[0]["ts"] - 1000 * DAY}], window="1 h")
+    source, _, _ = drafted([records[0], {"event_id": "old", "ts": records[0]["ts"] - 1000 * DAY}], windows=("1 h",))
     assert config.parse_duration(source["remember"]) > 1000 * DAY
 
 
@@ -95,9 +95,27 @@ def test_names_stay_text(drafted):
         ({"sums": ("customer",)}, "values such as 'ada'"),
         ({"time": "customer"}, "no times were found"),
         ({"zone": "Mars"}, "is not a time zone"),
-        ({"window": "long"}, "--window"),
+        ({"windows": ("long",)}, "--window"),
     ],
 )
 def test_a_choice_that_does_not_fit_is_refused(drafted, wishes, message):
     with pytest.raises(SurecountError, match=message):
         drafted([{"ts": 1709287200, "customer": "ada"}] * 2, **wishes)
+
+
+@pytest.mark.parametrize(
+    ("windows", "kept"),
+    [
+        (("1 min",), {"1 min": None}),
+        (("1 min", "1 h"), {"1 h": None, "1 min": None}),
+        (("1 h", "60 min"), {"60 min": None}),
+        (("1 min", "1 month", "1 day", "1 h"), {"1 month": None, "1 day": None, "1 h": "90 d", "1 min": "14 d"}),
+    ],
+)
+def test_only_short_windows_beside_a_bill_expire_and_stay_out_of_periods(drafted, windows, kept):
+    written = drafted([{"ts": 1709287200, "customer": "ada"}] * 2, windows=windows, zone="Europe/Berlin")[2]
+    aggregates = tomllib.loads(written)["aggregate"]
+    assert [(aggregate["window"], aggregate.get("keep")) for aggregate in aggregates] == [*kept.items()]
+    for aggregate in aggregates:
+        assert aggregate.get("close", True) == ("keep" not in aggregate)
+        assert (aggregate["key"], aggregate["zone"]) == (["customer"], "Europe/Berlin")

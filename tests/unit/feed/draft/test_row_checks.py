@@ -7,7 +7,8 @@ import tomllib
 import pytest
 
 from surecount.feed.draft import sample, text
-from surecount.feed.draft.guess import WARNING, Wishes, guess
+from surecount.feed.draft.guess import Wishes, guess
+from surecount.feed.draft.table import WARNING
 from surecount.model import config
 from tests.support.both_readers import read
 from tests.unit.feed.draft.test_sum_checks import drafted, said
