@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from decimal import Decimal
+from typing import cast
 
 Cell = str | int | float | Decimal | bool | None
 
@@ -12,6 +13,8 @@ _FORMULA = re.compile(r"'*(\s*[=+\-@＝＋－＠]|[\t\r\n])")  # some spreadshee
 _NUMBER = re.compile(r"[+-]?[0-9]+(\.[0-9]+)?")
 # In many countries, spreadsheets split at semicolons.
 _NEEDS_QUOTES = re.compile(r'[",;\t\r\n]|^\s|\s$|^$')
+_PLAIN_LINES = re.compile(r'(?:[0-9A-Za-z][^",;\t\r\n]*+(?<!\s)\n|-[0-9]++(?:\.[0-9]++)?\n)*+')
+"""The usual texts, none of which changes, each with a line end."""
 
 
 def csv_line(cells: Iterable[Cell], *, verbatim: bool = False) -> str:
@@ -22,6 +25,22 @@ def csv_line(cells: Iterable[Cell], *, verbatim: bool = False) -> str:
     changes, which is for programs.
     """
     return ",".join([_cell(cell, verbatim) for cell in cells]) + "\n"
+
+
+def csv_cells(column: Sequence[Cell], *, verbatim: bool = False) -> Sequence[str]:
+    """Write the cells of a column as :func:`csv_line` does, but faster."""
+    types = {*map(type, column)}
+    if types <= {int, float}:
+        return [*map(repr, column)]
+    if types != {str}:
+        return [_cell(cell, verbatim) for cell in column]
+    texts = cast("Sequence[str]", column)
+    distinct = {*texts}
+    lines = "\n".join(distinct) + "\n"
+    if lines.count("\n") == len(distinct) and _PLAIN_LINES.fullmatch(lines):
+        return texts
+    written = {text: _cell(text, verbatim) for text in distinct}
+    return [*map(written.__getitem__, texts)]
 
 
 def _cell(value: Cell, verbatim: bool) -> str:

@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 import tempfile
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
+from contextlib import closing
 from pathlib import Path
 
 from surecount._util.wording import plural
 from surecount.answers.view import parquet, queries
-from surecount.answers.view.answers import Answer, Answers
 from surecount.answers.view.queries import Query
-from surecount.answers.view.sheets import Row
-from surecount.answers.view.snapshots import read_rows
 from surecount.cli.console import err
 from surecount.cli.notes import print_note
 from surecount.history.journal.entries import Close
@@ -21,38 +19,36 @@ from surecount.history.periods.sheet import rows_in
 from surecount.model.config import Pipeline
 
 
-def save_rows(path: Path, query: Query, rows: Iterable[Row]) -> None:
-    """Write a file that appears whole, or not at all."""
-    with tempfile.TemporaryFile() as file:
-        written = parquet.write(file, query, rows)
-        stored.save(file, path)
-    _tell(path, written)
+class ParquetFile:
+    """A file that appears whole, or not at all."""
 
+    def __init__(self, query: Query, path: Path) -> None:
+        self._query = query
+        self._path = path
+        self._draft = tempfile.TemporaryFile()  # noqa: SIM115
+        self._written = parquet.Written(0, 0)
 
-def save_answer(path: Path, answers: Answers, query: Query) -> tuple[Answer, int]:
-    """Write the rows of one snapshot. Returns the answer without them, and their number."""
-    attempts: list[parquet.Written] = []  # the alternate database begins again
-    with tempfile.TemporaryFile() as file:
+    def write(self, batches: Iterable[parquet.Batch]) -> None:
+        """Replace the rows of the draft."""
+        self._written = parquet.write(self._draft, self._query, batches)
 
-        def write(rows: Iterator[Row]) -> None:
-            attempts.append(parquet.write(file, query, rows))
+    def save(self) -> None:
+        """Put the draft at its path, and say so."""
+        stored.save(self._draft, self._path)
+        err.print(f"wrote {plural(self._written.rows, 'rows')} to {self._path}", soft_wrap=True)
+        if self._written.marked:
+            print_note(f"rows with marks: {self._written.marked:,}; see the last five columns")
 
-        answer = answers.run(lambda snapshot: read_rows(snapshot, query, write))
-        stored.save(file, path)
-    _tell(path, attempts[-1])
-    return answer, attempts[-1].rows
+    def close(self) -> None:
+        """Delete the draft."""
+        self._draft.close()
 
 
 def save_statement(path: Path, pipeline: Pipeline, close: Close, aggregate: str | None) -> None:
     """Write the rows of one aggregate of a period, after its digest is checked."""
     name = stored.chosen_aggregate(close, aggregate)
     shape = aggregate_of(name, close.aggregates[name])
-    with stored.exported(pipeline, close) as lines:
-        rows = map(parquet.as_answered, rows_in(shape, lines))
-        save_rows(path, queries.parse(pipeline, shape), rows)
-
-
-def _tell(path: Path, written: parquet.Written) -> None:
-    err.print(f"wrote {plural(written.rows, 'rows')} to {path}", soft_wrap=True)
-    if written.marked:
-        print_note(f"rows with marks: {written.marked:,}; see the last five columns")
+    file = ParquetFile(queries.parse(pipeline, shape), path)
+    with closing(file), stored.exported(pipeline, close) as lines:
+        file.write(parquet.batches_of_statement(rows_in(shape, lines)))
+        file.save()

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
@@ -31,20 +30,11 @@ def import_functions(file: Path, pipeline: Pipeline) -> None:
             check_decode(file, pipeline)
 
 
-def print_answer(
-    asked: Query,
-    answer: PeriodAnswer,
-    print_rows: Callable[[], None],
-    *,
-    as_json: bool,
-    as_csv: bool,
-    verbatim: bool = False,
-) -> None:
-    """Print rows or adjustments, then notes. Exits with 1 unless the adjustments are complete."""
+def print_adjustments(asked: Query, answer: PeriodAnswer, *, as_json: bool, as_csv: bool, verbatim: bool) -> None:
+    """Print what came since a period was closed."""
+    assert isinstance(answer, Adjustments)
     if as_json:
         print_json(answer.to_dict())
-    elif not isinstance(answer, Adjustments):
-        print_rows()
     elif as_csv:
         print_csv(*period_adjustments.sheet(asked, answer), verbatim=verbatim)
     else:
@@ -55,6 +45,10 @@ def print_answer(
         if answer.rejects:
             reasons = ", ".join(f"{number:,} {reason}" for reason, number in answer.rejects.items())
             out.print(f"open rejects {reasons}", soft_wrap=True)
+
+
+def print_notes(asked: Query, answer: PeriodAnswer, *, as_json: bool) -> None:
+    """Print the notes after rows or adjustments. Exits with 1 unless the adjustments are complete."""
     sys.stdout.flush()
     for note in answer.notes if isinstance(answer, Adjustments) else warnings(asked, answer, None):
         print_note(note)

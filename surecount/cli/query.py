@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+from contextlib import closing
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -11,12 +12,10 @@ from typing import Annotated, Any
 import typer
 
 from surecount.answers.view import places, queries
-from surecount.answers.view.answers import Answer, Answers
-from surecount.answers.view.queries import Query
-from surecount.answers.view.sheets import cells_of, columns_of, table_of
-from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, print_json
+from surecount.answers.view.answers import Answers
+from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err
 from surecount.cli.notes import print_note
-from surecount.cli.rows import print_csv, print_table
+from surecount.cli.query_output import output_for
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY
 from surecount.errors import SurecountError
 from surecount.operate.lifecycle import opening
@@ -111,53 +110,41 @@ def query(
         "with_open": with_open, "at_least": at_least or (),
     }  # fmt: skip
     is_whole = all_rows or (limit is None and (as_json or as_csv or adjustments or parquet is not None))
+    output_of = partial(output_for, parquet=parquet, as_json=as_json, as_csv=as_csv, verbatim=verbatim)
     if period is not None:
         from surecount.answers.view.periods import Periods
-        from surecount.cli.period_query import import_functions, print_answer  # other questions need no Kafka
+        from surecount.cli import period_query  # other questions need no Kafka
 
         if adjustments:
-            import_functions(pipeline, written)
+            period_query.import_functions(pipeline, written)
         periods = Periods(Answers(loaded), keeps=False)
         asked = periods.parse(period, aggregate, **texts)
-        frozen = periods.ask(period, replace(asked, limit=_NO_LIMIT) if is_whole else asked, adjustments)
-        print_rows = partial(_print_rows, asked, frozen, parquet, as_csv=as_csv, verbatim=verbatim)
-        print_answer(asked, frozen, print_rows, as_json=as_json, as_csv=as_csv, verbatim=verbatim)
+        wanted = replace(asked, limit=_NO_LIMIT) if is_whole else asked
+        if adjustments:
+            frozen = periods.ask(period, wanted, adjustments=True)
+            period_query.print_adjustments(asked, frozen, as_json=as_json, as_csv=as_csv, verbatim=verbatim)
+        else:
+            with closing(output_of(asked)) as output:
+                frozen = periods.ask(period, wanted, into=output.write)
+                output.print(frozen.to_dict())
+        period_query.print_notes(asked, frozen, as_json=as_json)
         return
     for path in places.sqlite_files(loaded):
         if path not in places.sqlite_files(written) and path.parent != pipeline.resolve().parent:
             err.print(f"reading {path}", style="dim", soft_wrap=True)
     answers = Answers(loaded)
     asked = queries.parse(loaded, aggregate, former=answers.former, **texts)
-    is_saved, saved = is_whole and parquet is not None, 0
-    if is_whole and parquet is not None:
-        from surecount.cli.parquet_files import save_answer
-
-        answer, saved = save_answer(parquet, Answers(loaded, timeout_s=_ALL_ROWS_S), replace(asked, limit=_NO_LIMIT))
-    elif is_whole:  # in one snapshot, which pages would not have
-        answer = Answers(loaded, timeout_s=_ALL_ROWS_S).ask(replace(asked, limit=_NO_LIMIT))
-    else:
-        answer = answers.ask(asked)
-    jobs = job_states(loaded, places.find(directory, pipeline), flink, answer.as_of.generation)
-    if as_json:
-        print_json(answer.to_dict() | {"jobs": jobs})
-    elif not is_saved:
-        _print_rows(asked, answer, parquet, as_csv=as_csv, verbatim=verbatim)
+    with closing(output_of(asked)) as output:
+        if is_whole:  # in one snapshot, which pages would not have
+            answer = Answers(loaded, timeout_s=_ALL_ROWS_S).ask(replace(asked, limit=_NO_LIMIT), output.write)
+        else:
+            answer = answers.ask(asked, output.write)
+        jobs = job_states(loaded, places.find(directory, pipeline), flink, answer.as_of.generation)
+        output.print(answer.to_dict() | {"jobs": jobs})
     sys.stdout.flush()  # in a shared pipe, the notes stay the last lines
-    about = about_question(answers, asked, answer, pipeline, () if saved else key or ())
+    about = about_question(answers, asked, answer, pipeline, key or ())
     for note in (*warnings(asked, answer, jobs), *about):
         print_note(note)
     if not as_json:
         how_current = current(answer, are_jobs_known=jobs is not None, zone=asked.zone_name)
         err.print(how_current, style="dim", soft_wrap=True)
-
-
-def _print_rows(asked: Query, answer: Answer, parquet: Path | None, *, as_csv: bool, verbatim: bool) -> None:
-    if parquet is not None:
-        from surecount.cli.parquet_files import save_rows
-
-        save_rows(parquet, asked, answer.rows)
-    elif as_csv:
-        columns = columns_of(asked, answer.rows)
-        print_csv([*columns], cells_of(answer.rows, columns, asked.zone_name), verbatim=verbatim)
-    else:
-        print_table(*table_of(asked, answer.rows))

@@ -31,7 +31,7 @@ def question(**aggregate):
 
 def table_of(query, rows):
     file = io.BytesIO()
-    parquet.write(file, query, rows)
+    parquet.write(file, query, parquet.batches_of_statement(rows))
     return pq.read_table(file)
 
 
@@ -62,7 +62,7 @@ def test_numbers_are_exact_and_times_are_timestamps():
     row = WINDOW | {
         "key": {"customer": "=acme", "shard": None},
         "sum": {"tokens": 2**70, "usage.price": "12345678901234567890.000000001"},
-        "avg_of": {"tokens": {"sum": 2**70, "count": 2}},
+        "avg": {"tokens": {"sum": 2**70, "count": 2}},
         "distinct": {"user": 1},
         "lower_bound": {"distinct": ["user"]},
     }
@@ -101,7 +101,7 @@ def test_a_row_of_a_statement_keeps_its_average_and_its_latest_value():
         "latest_time": {"usage.price": "2026-03-01T00:30:00Z"},
     }
 
-    [written] = table_of(query, [parquet.as_answered(row)]).to_pylist()
+    [written] = table_of(query, [row]).to_pylist()
 
     assert (written["avg_sum_usage_price"], written["avg_count_usage_price"]) == (Decimal("0.3"), 2)
     assert written["latest_usage_price"] == Decimal("0.1")
@@ -121,12 +121,14 @@ def test_a_sum_that_does_not_fit_is_refused_and_not_rounded():
 
 def test_memory_does_not_grow_with_the_rows(monkeypatch, tmp_path):
     monkeypatch.setattr(parquet, "_ROWS_AT_ONCE", 200)
+    monkeypatch.setattr(parquet, "_ROWS_IN_GROUP", 400)
     query = question(key=["customer"])
 
     def peak(count):
         tracemalloc.start()
         with (tmp_path / "rows.parquet").open("w+b") as file:
-            parquet.write(file, query, (WINDOW | {"key": {"customer": str(n)}} for n in range(count)))
+            rows = (WINDOW | {"key": {"customer": str(n)}} for n in range(count))
+            parquet.write(file, query, parquet.batches_of_statement(rows))
         _, most = tracemalloc.get_traced_memory()
         tracemalloc.stop()
         return most

@@ -14,17 +14,18 @@ from dataclasses import dataclass, field
 from surecount.answers.view.database import Database, RefusedDataError, TooLongError, UnavailableError
 from surecount.answers.view.former import read_former
 from surecount.answers.view.layout import read_entries
+from surecount.answers.view.marks import notes_of
 from surecount.answers.view.migrations import readable
 from surecount.answers.view.places import stores_of
 from surecount.answers.view.queries import BadQueryError, Query
 from surecount.answers.view.snapshots import (
     Answer,
     AsOf,
+    Into,
     NotYetError,
     Snapshot,
     as_of_for,
     no_rows,
-    notes_of,
     read_as_of,
     read_books,
     read_corrections,
@@ -68,9 +69,12 @@ class Answers:
             breaker = Breaker(view.open_after, view.probe_every / 1000)
             self._members.append(_Member(name, database, breaker, tables))
 
-    def ask(self, query: Query) -> Answer:
-        """Answer a question about an aggregate. Raises UnavailableError, NotYetError or BadQueryError."""
-        return self.run(lambda snapshot: read_rows(snapshot, query))
+    def ask(self, query: Query, into: Into | None = None) -> Answer:
+        """Answer a question about an aggregate. Raises UnavailableError, NotYetError or BadQueryError.
+
+        If there is ``into``, it gets the rows while they are read, and the answer has none.
+        """
+        return self.run(lambda snapshot: read_rows(snapshot, query, into))
 
     def corrections(self, query: Query) -> Answer:
         """The single corrections and adjustments of a question's windows."""

@@ -2,26 +2,27 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import datetime
 from decimal import Decimal
 from itertools import batched
-from typing import IO, Any, NamedTuple
+from typing import IO, Any, NamedTuple, Protocol
 
 import pyarrow as pa
 import pyarrow.parquet as pq
 
 from surecount.answers.view.entries import AS_OF, OPEN, PARTIAL
 from surecount.answers.view.queries import Query
+from surecount.answers.view.row_batches import INCOMPLETE
 from surecount.answers.view.sheets import Row, cells_of, columns_of
 from surecount.errors import SurecountError
-from surecount.history.outputs.measures import KINDS, LOWER_BOUND, PARTIAL_MEASURES, UNSETTLED
+from surecount.history.outputs.measures import KINDS, LOWER_BOUND, PARTIAL_MEASURES, REMAINDER, UNSETTLED
 from surecount.model.spec import MAX_DIGITS, Aggregate, Field
 
-_ROWS_AT_ONCE = 20_000
+_ROWS_AT_ONCE = 2_000
+_ROWS_IN_GROUP = 50_000
 _RATIOS = [name for name, kind in KINDS.items() if kind.ratio]
-_INCOMPLETE = "incomplete"
-_MARKS = (LOWER_BOUND, UNSETTLED, PARTIAL_MEASURES, PARTIAL, _INCOMPLETE)
+_MARKS = (LOWER_BOUND, UNSETTLED, PARTIAL_MEASURES, PARTIAL, INCOMPLETE)
 
 
 class _Type(NamedTuple):
@@ -35,12 +36,14 @@ _TIME = _Type(pa.timestamp("ms", "UTC"), datetime.fromisoformat)
 _COUNT = _Type(pa.int64(), int)
 _FLAG = _Type(pa.bool_(), bool)
 _TEXT = _Type(pa.string(), str)
+_DOUBLES = _Type(pa.list_(pa.float64()), lambda items: [*map(float, items)])
 _BY_MEMBER = {
+    REMAINDER: _DOUBLES,
     **dict.fromkeys(("start", "end", AS_OF), _TIME),
     **{kind.time_role: _TIME for kind in KINDS.values() if kind.time_role},
     **dict.fromkeys(("count", "late"), _COUNT),
     **{role: _COUNT for kind in KINDS.values() for role in kind.counting_roles},
-    **dict.fromkeys((OPEN, PARTIAL, _INCOMPLETE), _FLAG),
+    **dict.fromkeys((OPEN, PARTIAL, INCOMPLETE), _FLAG),
     **dict.fromkeys((LOWER_BOUND, UNSETTLED, PARTIAL_MEASURES), _TEXT),
 }
 
@@ -52,7 +55,16 @@ class Written(NamedTuple):
     marked: int
 
 
-def write(file: IO[bytes], query: Query, rows: Iterable[Row]) -> Written:
+class Batch(Protocol):
+    """Some rows, by columns."""
+
+    def __len__(self) -> int: ...
+
+    def cells(self, column: str) -> Sequence[Any]:
+        """As :meth:`.RowBatch.cells`."""
+
+
+def write(file: IO[bytes], query: Query, batches: Iterable[Batch]) -> Written:
     """Replace the content of a file. Its columns do not depend on the rows. Raises SurecountError."""
     columns = _columns(query)
     types = [_type_of(column, query.aggregate) for column in columns.values()]
@@ -61,35 +73,71 @@ def write(file: IO[bytes], query: Query, rows: Iterable[Row]) -> Written:
     file.truncate()
     total = marked = 0
     with pq.ParquetWriter(file, schema, compression="zstd") as writer:
-        for batch in batched(rows, _ROWS_AT_ONCE, strict=False):
-            cells = zip(*cells_of(batch, columns), strict=True)
-            writer.write_batch(pa.record_batch([*map(_array, columns, types, cells)], schema=schema))
+        group: list[pa.RecordBatch] = []
+        for batch in batches:
+            cells = {column: batch.cells(column) for column in columns.values()}
+            group.append(pa.record_batch([*map(_array, columns, types, cells.values())], schema=schema))
             total += len(batch)
-            marked += sum(not row.keys().isdisjoint(_MARKS) for row in batch)
+            marked += sum(map(any, zip(*(cells[mark] for mark in _MARKS), strict=True)))
+            if sum(map(len, group)) >= _ROWS_IN_GROUP:
+                writer.write_table(pa.Table.from_batches(group))
+                group = []
+        if group:
+            writer.write_table(pa.Table.from_batches(group))
     file.seek(0)
     return Written(total, marked)
 
 
-def as_answered(row: Row) -> Row:
-    """A row of a statement, with the terms of its averages where an answer has them."""
-    return {**row, **{f"{name}_of": row.get(name, {}) for name in _RATIOS}}
+def batches_of_statement(rows: Iterable[Row]) -> Iterator[Batch]:
+    """Gather the rows of a statement for :func:`write`."""
+    return map(_StatementBatch, batched(rows, _ROWS_AT_ONCE, strict=False))
+
+
+class _StatementBatch:
+    def __init__(self, rows: Sequence[Row]) -> None:
+        # An answer has the terms of an average under another name.
+        self._rows = [{**row, **{f"{name}_of": row.get(name, {}) for name in _RATIOS}} for row in rows]
+
+    def __len__(self) -> int:
+        return len(self._rows)
+
+    def cells(self, column: str) -> Sequence[Any]:
+        member, _, of_sum = column.partition(".")
+        if member != REMAINDER:
+            return [cell for [cell] in cells_of(self._rows, {column: column})]
+        role, _, name = of_sum.partition(".")
+        kind = role.partition("_")[0]
+        return [
+            None if total is None else row.get(REMAINDER, {}).get(kind, {}).get(name, [])
+            for row, total in zip(self._rows, self.cells(of_sum), strict=True)
+        ]
 
 
 def _columns(query: Query) -> dict[str, str]:
-    """Those of CSV, with all marks, and without local times and rounded averages.
+    """Those of CSV, with all marks and remainders, and without local times and rounded averages.
 
     Warehouses read a dot in a name as nesting, and ignore the case of letters.
     """
     columns: dict[str, str] = {}
-    of_sheet = columns_of(query, [dict.fromkeys(_MARKS)])
-    for head, column in (*of_sheet.items(), (_INCOMPLETE, _INCOMPLETE)):
-        if column.partition(".")[0] in ("local_start", *_RATIOS):
+    plain = columns_of(query)
+    marks = [item for item in columns_of(query, [dict.fromkeys(_MARKS)]).items() if item[0] not in plain]
+    remainders = [(column, column) for column in _remainders(query.aggregate)]
+    for head, column in (*plain.items(), *remainders, *marks, (INCOMPLETE, INCOMPLETE)):
+        if column.partition(".")[0] in ("local_start", "local_end", *_RATIOS):
             continue
         name = {"start": "window_start", "end": "window_end"}.get(column, head.replace(".", "_"))
         while name.casefold() in map(str.casefold, columns):
             name += "_"
         columns[name] = column
     return columns
+
+
+def _remainders(aggregate: Aggregate) -> Iterator[str]:
+    """A sum of floats is exact only with what rounding has left out of it."""
+    for measure in aggregate.measures:
+        kind = KINDS[measure.kind]
+        if kind.is_additive and measure.field.type == "float":
+            yield f"{REMAINDER}.{kind.shown_roles[0]}.{measure.field.name}"
 
 
 def _type_of(column: str, aggregate: Aggregate) -> _Type:

@@ -15,6 +15,7 @@ from surecount.answers.view.entries import shape_of
 from surecount.answers.view.key_types import KeyValue
 from surecount.answers.view.queries import Query
 from surecount.answers.view.records import Batch, Shape, Total, Wanted, is_cut, shown_key, stored_key
+from surecount.answers.view.snapshots import Into
 from surecount.answers.view.store import Store
 from surecount.errors import SurecountError
 from surecount.history.journal.entries import Close
@@ -45,9 +46,9 @@ class Loaded:
             self.close()
             raise
 
-    def ask(self, query: Query, timeout_s: float = _LONGEST_S) -> Answer:
+    def ask(self, query: Query, timeout_s: float = _LONGEST_S, into: Into | None = None) -> Answer:
         """Answer a question. Raises BadQueryError."""
-        return Answers(self._pipeline, timeout_s).ask(query)
+        return Answers(self._pipeline, timeout_s).ask(query, into)
 
 
 def lines_of(aggregate: Aggregate, statement: Iterable[bytes]) -> Iterator[bytes]:

@@ -17,6 +17,7 @@ from surecount.answers.view.period_adjustments import read_adjustments
 from surecount.answers.view.period_answers import PeriodAnswer, as_of
 from surecount.answers.view.period_store import Loaded, lines_of, read_for
 from surecount.answers.view.queries import BadQueryError, Query
+from surecount.answers.view.snapshots import Into, tally_of
 from surecount.cluster.kafka.reader import NoAnswerError
 from surecount.cluster.kafka.refusals import NoBrokerError
 from surecount.history.journal.entries import Close, Recount
@@ -90,8 +91,11 @@ class Periods:
         since, until = (bound and min(max(bound, begin), end) for bound in (query.since, query.until))
         return replace(query, since=since, until=until)
 
-    def ask(self, name: str, query: Query, adjustments: bool = False) -> PeriodAnswer:
-        """Answer as of the closing of a period, or list what came since. Raises SurecountError."""
+    def ask(self, name: str, query: Query, adjustments: bool = False, into: Into | None = None) -> PeriodAnswer:
+        """Answer as of the closing of a period, or list what came since. Raises SurecountError.
+
+        ``into`` is as for :meth:`Answers.ask`. It gets no adjustments.
+        """
         if adjustments and query.at_least:
             raise BadQueryError("at least: adjustments are differences, not totals", "ask without one of them")
         close = self.period(name)
@@ -102,12 +106,15 @@ class Periods:
                 hint = "a recount has added it since: ask for the period's adjustments"
                 raise BadQueryError(f"period {name} lacks {query.aggregate.name!r}", hint)
             if self._keeps:
-                answer = self._kept(close, query).ask(query, _QUERY_S)
+                answer = self._kept(close, query).ask(query, _QUERY_S, into)
             else:
                 lines = read_for(self._pipeline, close, query)
                 with closing(Loaded(self._pipeline, query.aggregate, lines)) as loaded:
-                    answer = loaded.ask(query)
-        return PeriodAnswer(answer.rows, as_of(close), answer.next, answer.covers, answer.zone, close=close)
+                    answer = loaded.ask(query, into=into)
+        streamed = None if into is None else tally_of(answer)
+        return PeriodAnswer(
+            answer.rows, as_of(close), answer.next, answer.covers, answer.zone, _streamed=streamed, close=close
+        )
 
     def _is_recounted(self, close: Close, aggregate: str) -> bool:
         """Whether an aggregate of the pipeline file was recounted in a period since it was closed."""

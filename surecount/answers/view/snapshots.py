@@ -4,50 +4,38 @@ from __future__ import annotations
 
 import hashlib
 import json
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import asdict, dataclass, replace
+from collections.abc import Callable, Iterator
+from dataclasses import asdict, dataclass, field, replace
 from itertools import islice
 from typing import Any
 
-from sqlalchemy import Connection, select
+from sqlalchemy import Connection, CursorResult, select
 
 from surecount.answers.view.entries import shape_of
 from surecount.answers.view.fitting import check_range
 from surecount.answers.view.layout import read_generation
+from surecount.answers.view.marks import Tally
 from surecount.answers.view.migrations import sample_age
 from surecount.answers.view.open_windows import with_open
 from surecount.answers.view.positions import read_clock, read_missing, read_positions, read_running_positions
-from surecount.answers.view.queries import HOW_TO_ASK, BadQueryError, Query
+from surecount.answers.view.queries import MAX_ROWS, BadQueryError, Query
 from surecount.answers.view.records import Shape, format_ms
+from surecount.answers.view.row_batches import RowBatch
 from surecount.answers.view.spans import Run, runs
 from surecount.answers.view.statements import Selection, around, corrections_of, needs_runs, rows_of, starts_of
-from surecount.answers.view.tables import LATE, Entry, Tables
+from surecount.answers.view.tables import Entry, Tables
 from surecount.answers.view.windows import Windows
 from surecount.engine.windowing import window_bounds
 from surecount.errors import SurecountError
-from surecount.history.outputs.measures import LOWER_BOUND, NOT_MERGED, UNSETTLED, parts_of
+from surecount.history.outputs.measures import parts_of
 from surecount.history.outputs.values import ms_of
 
-Row = dict[str, Any]
+Into = Callable[[Iterator[RowBatch]], object]
+"""Takes all rows of an answer while they are read. If that database fails, it is called again for the alternate one."""
 
-_ROWS_AT_ONCE = 5_000
+_ROWS_AT_ONCE = 2_000
 _MAX_RUNS = 2_000
 """Enough for the months of 160 years."""
-_NOTES = {
-    NOT_MERGED: "distinct is null in rows that cover several keys or windows, as a value may be in more than one; "
-    + HOW_TO_ASK,
-    LOWER_BOUND: "distinct is a lower bound where it is marked so: records came very late, and their values may be new",
-    UNSETTLED: "measures that are marked as unsettled may have void events, or count a value twice: after their "
-    "window has ended, `surecount close` or `surecount void PIPELINE --settle` settles them, or says why it cannot",
-}
-"""What an answer says if one of its rows has this member."""
-_NEGATIVE_LATE = "late is the change of count since the result: it is negative where a void or recount took records out"
-
-
-def notes_of(rows: Sequence[dict[str, Any]]) -> list[str]:
-    """Say why measures of some rows are null or not exact, or why ``late`` is negative."""
-    notes = [note for member, note in _NOTES.items() if any(member in row for row in rows)]
-    return [*notes, _NEGATIVE_LATE] if any(row.get(LATE, 0) < 0 for row in rows) else notes
 
 
 class NotYetError(SurecountError):
@@ -110,6 +98,7 @@ class Answer:
     covers: Range | None = None
     zone: str = "UTC"
     incomplete_before: str | None = None
+    _streamed: Tally | None = field(default=None, repr=False)
 
     @property
     def notes(self) -> list[str]:
@@ -120,7 +109,7 @@ class Answer:
             f"windows that start before {self.incomplete_before} may be incomplete, or have void events: Kafka had "
             f"deleted {deleted}. `surecount query --period` has those of closed periods"
         )
-        return [*([lacking] if self.incomplete_before else []), *notes_of(self.rows)]
+        return [*([lacking] if self.incomplete_before else []), *tally_of(self).notes]
 
     def to_dict(self) -> dict[str, Any]:
         """Convert to JSON."""
@@ -131,6 +120,11 @@ class Answer:
         content |= {} if self.zone == "UTC" else {"zone": self.zone}
         content |= {"incomplete_before": self.incomplete_before} if self.incomplete_before else {}
         return content | ({"notes": notes} if (notes := self.notes) else {})
+
+
+def tally_of(answer: Answer) -> Tally:
+    """The number of an answer's rows and their marks, also if the rows went ``into`` a file."""
+    return Tally.of(answer.rows) if answer._streamed is None else answer._streamed
 
 
 @dataclass(frozen=True)
@@ -187,7 +181,7 @@ def _entry(snapshot: Snapshot, query: Query) -> Entry:
     return entry
 
 
-def read_rows(snapshot: Snapshot, query: Query, into: Callable[[Iterator[Row]], object] | None = None) -> Answer:
+def read_rows(snapshot: Snapshot, query: Query, into: Into | None = None) -> Answer:
     """Answer a question about an aggregate. Raises NotYetError or BadQueryError.
 
     If there is ``into``, it gets the rows while they are read, and the answer has none.
@@ -200,12 +194,7 @@ def read_rows(snapshot: Snapshot, query: Query, into: Callable[[Iterator[Row]], 
         snapshot = replace(snapshot, as_of=as_of_for(snapshot, query))
     spans = _runs(snapshot, query, entry) if needs_runs(query) else ()
     selection = rows_of(query, table, entry, snapshot.as_of.kept_since, spans)
-    if into is None:
-        return _page(snapshot, query, selection)
-    before = _incomplete_before(snapshot, query)
-    with snapshot.connection.execute(selection.statement, execution_options={"yield_per": _ROWS_AT_ONCE}) as rows:
-        into(_written(query, selection, rows, before))
-    return Answer([], snapshot.as_of, None, _covered(snapshot, query), query.zone_name, before)
+    return _page(snapshot, query, selection, into)
 
 
 def as_of_for(snapshot: Snapshot, query: Query) -> AsOf:
@@ -232,20 +221,34 @@ def _runs(snapshot: Snapshot, query: Query, entry: Entry) -> list[Run]:
     return spans
 
 
-def _page(snapshot: Snapshot, query: Query, selection: Selection) -> Answer:
-    rows = snapshot.connection.execute(selection.statement).all()
-    shown = rows[: query.limit]
-    more = selection.position(shown[-1]) if len(rows) > len(shown) else None
+def _page(snapshot: Snapshot, query: Query, selection: Selection, into: Into | None = None) -> Answer:
+    connection = snapshot.connection
     before = _incomplete_before(snapshot, query)
-    written = [*_written(query, selection, shown, before)]
-    return Answer(written, snapshot.as_of, more, _covered(snapshot, query), query.zone_name, before)
+    tally = Tally()
+    more: str | None = None
 
+    def batches(result: CursorResult[Any]) -> Iterator[RowBatch]:
+        nonlocal more
+        room = query.limit
+        while room and (fetched := result.fetchmany(min(room, _ROWS_AT_ONCE))):
+            batch = RowBatch(query, selection, connection.dialect, fetched, before)
+            room -= len(batch)
+            if not room and result.fetchone() is not None:
+                more = batch.end_position
+            if into is not None:
+                tally.add(len(batch), batch.noted.values())
+            yield batch
 
-def _written(query: Query, selection: Selection, rows: Iterable[Any], incomplete_before: str | None) -> Iterator[Row]:
-    for row in rows:
-        written = selection.to_dict(query, row)
-        is_incomplete = incomplete_before is not None and written.get("start", "") < incomplete_before
-        yield written | {"incomplete": True} if is_incomplete else written
+    # PostgreSQL sends all rows at once unless it has a cursor, and works in parallel only without one.
+    has_cursor = into is not None and query.limit > MAX_ROWS
+    rows: list[dict[str, Any]] = []
+    with connection.execute(selection.statement, execution_options={"stream_results": has_cursor}) as result:
+        if into is None:
+            rows = [row for batch in batches(result) for row in batch.rows]
+        else:
+            into(batches(result))
+    covers = _covered(snapshot, query)
+    return Answer(rows, snapshot.as_of, more, covers, query.zone_name, before, None if into is None else tally)
 
 
 def _incomplete_before(snapshot: Snapshot, query: Query) -> str | None:

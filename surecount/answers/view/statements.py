@@ -8,7 +8,7 @@ from __future__ import annotations
 import base64
 import json
 import operator
-from collections.abc import Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
@@ -28,7 +28,9 @@ from sqlalchemy import (
     literal,
     select,
     tuple_,
+    type_coerce,
 )
+from sqlalchemy.types import NullType, TypeEngine
 
 from surecount.answers.view.entries import ADJUSTMENT, AS_OF, OPEN, REASON
 from surecount.answers.view.expressions import UTC_SPANS, Sortable, Span, Total, average, is_any, reaches, span_start
@@ -49,11 +51,26 @@ _MOST_MERGED = "most_merged"
 
 @dataclass(frozen=True)
 class Selection:
-    """The SQL of a question, its columns in order, and those by which its rows are sorted."""
+    """The SQL of a question, the types of its columns in order, and the columns by which its rows are sorted.
+
+    The statement gives values as the driver has them. They are read by their types later, a column at a time.
+    """
 
     statement: Select[Any]
-    columns: tuple[str, ...]
+    types: Mapping[str, TypeEngine[Any]]
     order: tuple[str, ...]
+
+    @classmethod
+    def of(cls, statement: Select[Any], columns: Columns, order: tuple[str, ...]) -> Selection:
+        """Take a statement that selects these columns."""
+        unread = [type_coerce(column, NullType()) for column in statement.selected_columns]
+        types = {name: column.type for name, column in columns.items()}
+        return cls(statement.with_only_columns(*unread), types, order)
+
+    @cached_property
+    def columns(self) -> tuple[str, ...]:
+        """The names of the columns."""
+        return tuple(self.types)
 
     @cached_property
     def _marks(self) -> list[str]:
@@ -63,18 +80,22 @@ class Selection:
     def _key(self) -> dict[str, str]:
         return {name.removeprefix("key."): name for name in self.columns if name.startswith("key.")}
 
-    def to_dict(self, query: Query, row: Sequence[Any]) -> dict[str, Any]:
-        """Convert a row to JSON. Raises BadQueryError if its windows leave its span, or its order is undefined."""
-        values = dict(zip(self.columns, row, strict=True))
-        span = query.span if _LAST_END in values else None
-        if span and leaves_span(span, values["start"], values[_LAST_END], query.zone_name, query.zone_rules):
-            raise BadQueryError(
-                f"group by {query.span}: a window that starts in the {query.span} from {values['start']} ends after "
-                f"it, at {values[_LAST_END]}",
-                "the aggregate had another window then; group by window, or ask for another time",
-            )
-        if values.get(_MOST_MERGED, 1) > 1:
+    def check(self, query: Query, column: Callable[[str], Sequence[Any]]) -> None:
+        """Raise BadQueryError if the windows of a row leave its span, or if its order is undefined."""
+        if query.span and _LAST_END in self.types:
+            for start, last_end in dict.fromkeys(zip(column("start"), column(_LAST_END), strict=True)):
+                if leaves_span(query.span, start, last_end, query.zone_name, query.zone_rules):
+                    raise BadQueryError(
+                        f"group by {query.span}: a window that starts in the {query.span} from {start} ends after "
+                        f"it, at {last_end}",
+                        "the aggregate had another window then; group by window, or ask for another time",
+                    )
+        if _MOST_MERGED in self.types and max(column(_MOST_MERGED)) > 1:
             raise not_mergeable(query, "windows")
+
+    def to_dict(self, query: Query, row: Sequence[Any]) -> dict[str, Any]:
+        """Convert a row to JSON."""
+        values = dict(zip(self.columns, row, strict=True))
         measures = members(query.aggregate, values, self._marks)
         if values.get("partial"):  # all of it
             measures.pop(PARTIAL_MEASURES, None)
@@ -150,7 +171,7 @@ def rows_of(query: Query, table: Table, entry: Entry, kept_since: str | None, ru
             tuple_(*(part for at, one in enumerate(cursor) for part in _ranks(one, nullable.get(at)))),
         )
         statement = statement.where(here < there if query.descending else here > there)
-    return Selection(statement.limit(literal(query.limit + 1, BigInteger)), tuple(columns), order)
+    return Selection.of(statement.limit(literal(query.limit + 1, BigInteger)), columns, order)
 
 
 def needs_runs(query: Query) -> bool:
@@ -199,7 +220,7 @@ def corrections_of(query: Query, table: Table, entry: Entry, kept_since: str | N
     found = _labelled(columns).where(*_conditions(query, table, entry, kept_since))
     if query.after is not None:
         found = found.where(tuple_(*sorting) < tuple_(*_read_position(query.after, [one.type for one in sorting])))
-    return Selection(found.order_by(*(one.desc() for one in sorting)).limit(query.limit + 1), tuple(columns), order)
+    return Selection.of(found.order_by(*(one.desc() for one in sorting)).limit(query.limit + 1), columns, order)
 
 
 def around(bound: str, table: Table) -> Select[Any]:

@@ -11,11 +11,10 @@ from surecount._util.foreign_text import visible
 from surecount._util.wording import plural
 from surecount.answers.view.answers import FRESH_S, Answer, Answers
 from surecount.answers.view.queries import Query
-from surecount.answers.view.sheets import marked
+from surecount.answers.view.snapshots import tally_of
 from surecount.answers.view.spans import local_time
 from surecount.cluster.flink.rest import RUNNING_STATES, Flink
 from surecount.errors import SurecountError
-from surecount.history.outputs.measures import PARTIAL_MEASURES
 from surecount.model.config import Pipeline
 from surecount.model.config.generations import default_job
 from surecount.operate.doctor.formatting import rough_duration
@@ -66,11 +65,12 @@ def warnings(query: Query, answer: Answer, jobs: Mapping[str, str] | None) -> It
         is_empty = covers.since is not None and covers.since == covers.until
         covered = "no window starts between them" if is_empty else f"the answer covers the time {limits}"
         yield f"the bounds cut windows: {covered}"
-    if partial := sum("partial" in row and PARTIAL_MEASURES not in row for row in answer.rows):
-        yield f"partial rows: {partial:,}; the aggregate or its rules have changed during their windows"
-    if added := [names for row in answer.rows if (names := marked(row, PARTIAL_MEASURES))]:
-        measures = ", ".join(dict.fromkeys(visible(name) for names in added for name in names))
-        yield f"rows with partial measures: {len(added):,}; records from before an upgrade are not in {measures}"
+    tally = tally_of(answer)
+    if tally.partial_rows:
+        yield f"partial rows: {tally.partial_rows:,}; the aggregate or its rules have changed during their windows"
+    if added := tally.rows_with_partial_measures:
+        measures = ", ".join(map(visible, tally.partial_measures))
+        yield f"rows with partial measures: {added:,}; records from before an upgrade are not in {measures}"
     yield from answer.notes
 
 
@@ -89,7 +89,7 @@ def about_question(
         )
     if query.aggregate.name not in answers.pipeline.spec().by_name:
         yield f"{query.aggregate.name} is no longer in {file.name}: newer input is not counted in it"
-    if key and not answer.rows and query.after is None:
+    if key and not tally_of(answer).rows and query.after is None:
         yield from about_key(answers, query, ", ".join(key), in_python=in_python)
 
 

@@ -14,7 +14,6 @@ from surecount._util.waiting import wait_until
 from surecount.answers.view.answers import Answers, NotYetError
 from surecount.answers.view.database import Database, TooLongError, UnavailableError
 from surecount.answers.view.queries import parse
-from surecount.answers.view.snapshots import read_rows
 from surecount.answers.view.tables import Namespace, Tables
 from surecount.model.config import Pipeline
 from tests.support.examples import full_suite_only
@@ -36,8 +35,8 @@ def ask(pipeline: Pipeline, **question: Any) -> list[dict[str, Any]]:
 
 def test_streamed_rows_are_those_of_an_answer(filled: Pipeline) -> None:
     query, streamed = parse(filled, "per_customer"), []
-    answer = Answers(filled).run(lambda snapshot: read_rows(snapshot, query, streamed.extend))
-    assert (streamed, answer.rows) == (ask(filled), [])
+    answer = Answers(filled).ask(query, streamed.extend)
+    assert ([row for batch in streamed for row in batch.rows], answer.rows) == (ask(filled), [])
     assert streamed
 
 
