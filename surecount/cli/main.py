@@ -27,7 +27,7 @@ COMMANDS = {
     "status": ("status.status", "Show the health of processes, jobs and views; exit 1 on a problem."),
     "down": ("stack.down", "Stop all processes that `surecount up` started."),
     "new": ("new.new", "Write a pipeline file: for the records of a file or topic, or an example."),
-    "run": ("run.run", "Count files on a temporary stack, audit, and print the results."),
+    "run": ("run.run", "Count files, audit, and print the results."),
     "check": ("pipeline_file.check", "Validate a pipeline file and print its plan."),
     "generate": ("generate.generate", "Send generated events, and print their expected results."),
     "test": ("test.test", "Run test cases without Flink and Kafka; exit 1 on a difference."),

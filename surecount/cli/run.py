@@ -2,51 +2,61 @@
 
 from __future__ import annotations
 
-import signal
+import sys
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
+from contextlib import closing, redirect_stdout
+from dataclasses import dataclass
 from itertools import islice
 from pathlib import Path
-from typing import Annotated, Any
+from typing import Annotated
 
 import typer
+from pydantic import TypeAdapter, ValidationError
+from rich.text import Text
 
+from surecount._util.garbage import rare_garbage_collection
 from surecount._util.wording import plural
 from surecount.answers.view import queries
 from surecount.answers.view.answers import notes_of
 from surecount.answers.view.sheets import cells_of, columns_of, is_text, table_of
 from surecount.audit.books.report import Report
 from surecount.cli import schema_options as schemas
-from surecount.cli.audit import run_audit
 from surecount.cli.console import AsJson, PipelineFile, err, marked, out, print_json
 from surecount.cli.file_options import with_reading
 from surecount.cli.notes import print_note, print_warning
 from surecount.cli.rows import print_csv, print_table
-from surecount.cli.send import run_send
-from surecount.cli.submit import wait_with_progress
 from surecount.cluster.flink.accepted import check_accepted
 from surecount.cluster.flink.code import check_decode
-from surecount.cluster.flink.rest import Flink
-from surecount.cluster.kafka import topics
-from surecount.cluster.kafka.line_records import key_of, value_of
-from surecount.cluster.local.stack import Stack
+from surecount.cluster.kafka.line_records import BLANK, key_of, value_of
 from surecount.engine.decoding.samples import Sample
 from surecount.errors import SurecountError
 from surecount.feed.encoders.encoder import Encoder, encoder_of
+from surecount.feed.encoders.values import MisfitError
 from surecount.feed.send.encoding import check_fit
-from surecount.feed.send.forms import Expected
+from surecount.feed.send.forms import Expected, Form
 from surecount.feed.send.lines import opened
 from surecount.feed.send.reading import LONGEST, Reading
-from surecount.feed.send.send import Options
-from surecount.feed.send.sources import checked
+from surecount.feed.send.sources import checked, form_of
 from surecount.history.evidence.whole import OPEN_REJECTS
 from surecount.model import config
 from surecount.model.config import Pipeline
-from surecount.operate.lifecycle import batch, rejected
-from surecount.operate.lifecycle.submit import submit
+from surecount.model.config.names import FieldPath
+from surecount.operate.lifecycle import rejected
+from surecount.operate.lifecycle.local_run import LocalRun, Results, batches, no_records
 
-Results = dict[str, list[dict[str, Any]]]
+
+@dataclass(frozen=True)
+class _Records:
+    """How lines become records: the options of the command, and the encoder of a pipeline with schemas."""
+
+    reading: Reading
+    key: str | None
+    encoder: Encoder | None
+    accepted: Sequence[str]
+
+    def key_of(self, value: bytes) -> bytes | None:
+        return key_of(value, tuple(self.key.split("."))) if self.key else None
 
 
 @with_reading
@@ -66,11 +76,13 @@ def run(
     accept: Annotated[
         list[str] | None, typer.Option(metavar="CODE", help="Override the refusal with this code.")
     ] = None,
+    stack: Annotated[bool, typer.Option("--stack", help="Count on a temporary Kafka and Flink.")] = False,
 ) -> None:
-    """Count files on a temporary stack, audit, and print the results.
+    """Count files, audit, and print the results.
 
-    The results include corrections. The pipeline's own Kafka and view are not touched, and nothing is left behind. The
-    exit code is 1 if the books do not balance, or if records are rejected. --accept open_rejects allows a minority.
+    It counts in its own process, with the jobs' code. With --stack it runs the jobs themselves, and adds corrections
+    to their results. The pipeline's own Kafka and view are not touched, and nothing is left behind. The exit code is 1
+    if the books do not balance, or if records are rejected. --accept open_rejects allows a minority.
     """
     if as_json and as_csv:
         raise SurecountError("--json and --csv: two formats", "choose one")
@@ -78,22 +90,20 @@ def run(
         raise SurecountError("a file is named twice, and would be counted twice", "name each file once")
     if reading.skip_lines and len(inputs) > 1:
         raise SurecountError("--skip-lines names the lines of one file", "join the files, or count each alone")
+    _check_key(key)
     check_accepted({*(accept or ())} - {OPEN_REJECTS})
     loaded, writing = schemas.chosen(config.load(pipeline), schema, subject, message)
     check_decode(pipeline, loaded)
     given = [None if file == Path("-") else file for file in inputs]
-    encoder = encoder_of(loaded, loaded.first_topic, writing)
-    for file in filter(None, given):
-        _check_file(loaded, file, reading, key, encoder, accept or ())
-    err.print("starting Kafka and Flink", style="dim")
-    with batch.temporary_stack() as stack:
-        local = batch.moved(loaded, stack.bootstrap_servers, stack.directory.parent)
-        sent = _send(local, given, Options(None, key=key, reading=reading, writing=writing))
-        _count(local, pipeline, stack)
-        report = run_audit(local, bounded=True)
-        with err.status("adding up results and corrections"):
-            results = batch.results(local)
-        rejects = rejected.of_rejects_topic(local, sum(report.rejected_by_reason.values()), sent)
+    how = _Records(reading, key, encoder_of(loaded, loaded.first_topic, writing), accept or ())
+    if stack:
+        from surecount.cli.run_stack import count_on_stack  # Flink's and the view's modules take long to import
+
+        for file in filter(None, given):
+            _check_file(loaded, file, reading, key, how.encoder, how.accepted)
+        results, report, rejects = count_on_stack(loaded, pipeline, given, key, reading, writing)
+    else:
+        results, report, rejects = _count_here(loaded, given, how)
     if as_json:
         print_json({"pipeline": loaded.name, "results": results, "audit": report.to_dict()})
     else:
@@ -103,8 +113,13 @@ def run(
     _conclude(report, rejects, allows_rejects=OPEN_REJECTS in (accept or ()))
 
 
-def _done(text: str) -> None:
-    err.print(marked("✓", "green", text), soft_wrap=True)
+def _check_key(key: str | None) -> None:
+    """Raise SurecountError if the option --key names no field."""
+    try:
+        TypeAdapter(FieldPath | None).validate_python(key)
+    except ValidationError as error:
+        hint = "write customer or order.customer, for example"
+        raise SurecountError(f"--key {key!r} is not a field name", hint) from error
 
 
 def _check_file(
@@ -125,39 +140,64 @@ def _check_file(
     ):
         lines = (line for line in source.input.lines(LONGEST) if line and line.strip())
         values = [value_of(line) for line in islice(lines, rejected.TRIED)]
-    first = [
-        Sample(encoder(value) if encoder else value, key=key_of(value, tuple(key.split("."))) if key else None)
-        for value in values
-    ]
-    if warning := rejected.warning(pipeline, first, accepted):
-        lacks_key = key is None and any(field.place.kind == "key" for field in pipeline.spec().used)
+    how = _Records(reading, key, encoder, accepted)
+    first = [Sample(encoder(value) if encoder else value, key=how.key_of(value)) for value in values]
+    _warn_of_first(pipeline, str(file), first, how)
+
+
+def _warn_of_first(pipeline: Pipeline, name: str, first: Sequence[Sample], how: _Records) -> None:
+    if warning := rejected.warning(pipeline, first, how.accepted):
+        lacks_key = how.key is None and any(field.place.kind == "key" for field in pipeline.spec().used)
         hint = "\n  → the pipeline reads Kafka's key; --key FIELD sets it" if lacks_key else ""
-        print_warning(f"{file}: {warning}{hint}")
+        print_warning(f"{name}: {warning}{hint}")
 
 
-def _send(pipeline: Pipeline, inputs: Sequence[Path | None], options: Options) -> int:
-    """Send the files to the first topic, and return the number of records. One partition keeps their order."""
-    topics.ensure_source(pipeline, 1)
-    sent = 0
-    for file in inputs:
-        summary = run_send(pipeline, replace(options, file=file))
-        if summary.stopped_by is not None:
-            signal.raise_signal(summary.stopped_by)
-        read_as = f" ({summary.read_as})" if summary.read_as else ""
-        _done(f"sent {plural(summary.records, 'records')} of {file or 'standard input'}{read_as}{summary.account}")
-        sent += summary.records
-    if not sent:
-        raise SurecountError("the input has no records", "check that the export that wrote it has succeeded")
-    return sent
+def _count_here(
+    pipeline: Pipeline, inputs: Sequence[Path | None], how: _Records
+) -> tuple[Results, Report, rejected.Rejected]:
+    """Count the inputs in this process. Each is read once, since nothing is printed before the end."""
+    # What a user's function prints must not get into the results.
+    with redirect_stdout(sys.stderr), rare_garbage_collection(), closing(LocalRun(pipeline)) as counting:
+        for file in inputs:
+            _count_input(counting, pipeline, file, how)
+        if not counting.records:
+            raise no_records()
+        return counting.finish()
 
 
-def _count(pipeline: Pipeline, file: Path, stack: Stack) -> None:
-    topics.ensure_outputs(pipeline)
-    flink = Flink(stack.flink_url)
-    for job in pipeline.jobs:
-        with err.status(f"submitting {job.name}"):
-            job_id = submit(pipeline, file, flink, stack.flink_env(), job=job, bounded=True)
-        _done(f"{job.name} finished after {wait_with_progress(job, flink, job_id):.1f} s")
+def _count_input(counting: LocalRun, pipeline: Pipeline, file: Path | None, how: _Records) -> None:
+    before = counting.records
+    with opened(file) as raw, form_of(raw, how.reading, Expected.of(pipeline)) as (form, _), err.status("") as status:
+        for batch in batches(_values(form, how.encoder)):
+            keys = [*map(how.key_of, batch)] if how.key else [None] * len(batch)
+            values = [*map(how.encoder, batch)] if how.encoder else batch
+            if counting.records == before:
+                first = [Sample(value, key=key) for value, key in zip(values[: rejected.TRIED], keys, strict=False)]
+                _warn_of_first(pipeline, raw.name, first, how)
+            counting.take(values, keys)
+            status.update(Text(f"counting {raw.name}: {plural(counting.records - before, 'records')}"))
+        form.refuse_doubts()
+    for warning in form.warnings:
+        print_warning(f"{raw.name}: {warning}")
+    read_as = "" if form.is_plain else f" ({form.description})"
+    kinds = ", ".join(f"{number:,} {kind}" for kind, number in (form.tally or {}).items())
+    lines = f"; lines: {kinds}" if kinds else ""
+    done = f"counted {plural(counting.records - before, 'records')} of {raw.name}{read_as}{lines}"
+    err.print(marked("✓", "green", done), soft_wrap=True)
+
+
+def _values(form: Form, encoder: Encoder | None) -> Iterator[bytes]:
+    """Yield the lines that are records, without their ends. Raises SurecountError if one does not fit the schema."""
+    for number, line in enumerate(form.checking_encoding(form.lines()), 1):
+        if not line or not line.strip(BLANK):
+            continue
+        try:
+            if encoder is not None:
+                encoder.body(line)
+        except MisfitError as error:
+            where = f"{form.name}, {'line' if form.is_plain else 'record'} {number:,}"
+            raise SurecountError(f"{where} does not fit {encoder.name}: {error.message}", error.hint) from error
+        yield value_of(line)
 
 
 def print_results(pipeline: Pipeline, results: Results, *, as_csv: bool) -> None:

@@ -2,12 +2,10 @@
 
 import json
 import tomllib
-from contextlib import nullcontext
 
 import pytest
 
 from surecount import testing
-from surecount.operate.lifecycle import batch
 from tests.simulation import commands
 
 PIPELINE = """
@@ -50,10 +48,7 @@ def test_a_dated_total_is_refused_until_an_option_says_what_it_is(run, option, r
 
 
 @pytest.mark.parametrize(("options", "code"), [((), 1), (("--accept", "open_rejects"), 0)])
-def test_run_fails_if_its_numbers_lack_a_reject(run, monkeypatch, options, code):
-    moved = batch.moved
-    monkeypatch.setattr(batch, "temporary_stack", lambda: nullcontext(run.stack))
-    monkeypatch.setattr(batch, "moved", lambda pipeline, servers, _: moved(pipeline, servers, run.world.folder))
+def test_run_fails_if_its_numbers_lack_a_reject(run, options, code):
     (run.world.folder / "usage.csv").write_text(ROWS + "2024-09-11T12:00:00Z,acme,1 000\n")
     assert "1 rejected" in run.command("run", "usage.csv", *options, expect=code)
 

@@ -2,17 +2,13 @@
 
 import shlex
 import sys
-from contextlib import contextmanager
 
 import pytest
 
 from surecount._util.places import PROJECT
-from surecount.operate.lifecycle import batch
 from tests.simulation import commands
 from tests.simulation.flink.cluster import Cluster
 from tests.simulation.histories.rules import ms_of
-from tests.simulation.kafka.broker import Broker
-from tests.simulation.losses import lose_state
 from tests.simulation.pipelines import forget_modules
 from tests.simulation.world import World
 from tests.support.pages import BLOCK, DOCS, Done, check, commands_of
@@ -58,22 +54,13 @@ class Reader:
                 if command not in OF_THE_STACK:
                     check(self.type(command), expected)
 
-    @contextmanager
-    def temporary_stack(self):
-        """The world's own stack, which is empty afterwards."""
-        yield self.cluster.installation.stack
-        lose_state(self.cluster)
-        self.world.kafka = Broker(self.world)
-
 
 @pytest.fixture
 def reader(tmp_path, monkeypatch):
     monkeypatch.setattr(sys, "path", [*sys.path])
     monkeypatch.setattr(sys, "dont_write_bytecode", True)  # Python would miss an edit within a second
     with World(1, tmp_path, ms_of("2026-04-06T09:00:00Z")) as world, Cluster(world) as cluster:
-        reader = Reader(world, cluster)
-        monkeypatch.setattr(batch, "temporary_stack", reader.temporary_stack)
-        yield reader
+        yield Reader(world, cluster)
     forget_modules(tmp_path)
 
 

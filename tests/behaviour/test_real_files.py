@@ -6,17 +6,13 @@ import csv
 import json
 import os
 from collections import Counter, defaultdict
-from contextlib import nullcontext
 from decimal import Decimal
 from pathlib import Path
 
 import pytest
 
-from surecount.operate.lifecycle import batch
-from tests.simulation import commands
-from tests.simulation.flink import Cluster
-from tests.simulation.world import World
 from tests.support import one_brc
+from tests.support.terminal import invoke
 
 DATA = Path(os.environ.get("SURECOUNT_REAL_DATA", "")).resolve()
 pytestmark = pytest.mark.skipif(
@@ -26,18 +22,9 @@ pytestmark = pytest.mark.skipif(
 
 @pytest.fixture
 def surecount(tmp_path, monkeypatch):
-    """Run a command, and return its output. `run` gets the simulated stack as its temporary one."""
-    with World(1, tmp_path) as world, Cluster(world) as cluster:
-        monkeypatch.setattr(batch, "temporary_stack", lambda: nullcontext(cluster.installation.stack))
-        moved = batch.moved
-        monkeypatch.setattr(batch, "moved", lambda pipeline, servers, _: moved(pipeline, servers, tmp_path))
-
-        def run(*arguments):
-            done = commands.run(world, cluster, *arguments)
-            assert done.code == 0, done.out + done.err
-            return done.out
-
-        yield run
+    """Run a command in the test's folder, and return its output."""
+    monkeypatch.chdir(tmp_path)
+    return invoke
 
 
 @pytest.fixture

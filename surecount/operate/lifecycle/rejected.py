@@ -24,6 +24,8 @@ from surecount.operate.lifecycle.trial import TrialError, rejects_of
 
 TRIED = 100
 """How many records are tried."""
+EXPLAINED = 1_000
+"""How many rejects are looked at for the commonest reason."""
 MOST_BYTES = 8 << 20
 
 _PATIENCE_S = 3.0
@@ -71,8 +73,13 @@ def of_rejects_topic(pipeline: Pipeline, count: int, total: int) -> Rejected:
     if not count:
         return Rejected(0, total)
     messages = first_records(pipeline.kafka, [pipeline.topics.rejects], most_bytes=MOST_BYTES, patience_s=_PATIENCE_S)
-    rejects = map(Reject.of, islice(messages, 10 * TRIED))
-    reason, detail = _commonest((one.reason, one.header("detail")) for one in rejects) or ("unknown", "")
+    rejects = map(Reject.of, islice(messages, EXPLAINED))
+    return explained(((one.reason, one.header("detail")) for one in rejects), count, total)
+
+
+def explained(first: Iterable[tuple[str, str]], count: int, total: int) -> Rejected:
+    """Explain ``count`` rejects of ``total`` records, by the reason and the detail of the ``first`` of them."""
+    reason, detail = _commonest(first) or ("unknown", "")
     return Rejected(count, total, reason, detail, are_first=False)
 
 

@@ -1,12 +1,9 @@
-"""Java's scanner reads other people's files. The simulation has the totals of all, and a real job those of one."""
+"""Java's scanner reads other people's files. tests/behaviour/test_real_files.py has their totals."""
 
 from __future__ import annotations
 
-import json
 import os
 import time
-from contextlib import nullcontext
-from decimal import Decimal
 from pathlib import Path
 from unittest.mock import patch
 
@@ -22,7 +19,6 @@ from surecount.feed.send.lines import opened
 from surecount.feed.send.reading import LONGEST, Reading
 from surecount.feed.send.sources import checked
 from surecount.model import config
-from surecount.operate.lifecycle import batch
 from tests.support.terminal import invoke
 
 DATA = Path(os.environ.get("SURECOUNT_REAL_DATA", "")).resolve()
@@ -61,23 +57,9 @@ def test_a_drafted_pipeline_reads_each_record_on_the_fast_path(tmp_path, names, 
     check_fast_path(config.load(tmp_path / "drafted.toml"), files, records)
 
 
-@pytest.mark.usefixtures("no_jobs_left")
-def test_the_cloud_bill(tmp_path, monkeypatch, stack):
-    """`run` gets the shared stack as its temporary one."""
-    moved = batch.moved
-    monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(batch, "temporary_stack", lambda: nullcontext(stack))
-    monkeypatch.setattr(batch, "moved", lambda pipeline, servers, _: moved(pipeline, servers, tmp_path))
+def test_the_cloud_bill_is_read_on_the_fast_path_with_an_optional_key(tmp_path):
     bill, file = DATA / "focus/focus_sample.csv", tmp_path / "focus.toml"
-    invoke("new", file.stem, "--from", bill)
+    invoke("new", file.stem, "--from", bill, "--folder", tmp_path)
     with file.open("a", encoding="utf-8") as pipeline:
         pipeline.write(BY_REGION)
     check_fast_path(config.load(file), [bill], 1_000)
-
-    output = json.loads(invoke("run", file, bill, "--json"))
-
-    assert output["audit"]["balanced"] and not output["audit"]["rejected_by_reason"]
-    drafted, regions = output["results"].values()
-    assert [sum(row["count"] for row in rows) for rows in (drafted, regions)] == [1_000, 1_000]
-    assert sum(Decimal(row["sum"]["BilledCost"]) for row in drafted) == Decimal("20.52022672899")
-    assert sum(row["count"] for row in regions if None in row["key"].values()) == 7

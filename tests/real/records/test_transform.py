@@ -1,4 +1,4 @@
-"""The example with a lookup in ``source.transform``, by `surecount run` on its temporary stack."""
+"""The example with a lookup in ``source.transform``, by `surecount run --stack`, and by `run` without it."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ import shutil
 from pathlib import Path
 
 from tests.support.commands import run_command
+from tests.support.run_outputs import comparable
 
 ROOT = Path(__file__).resolve().parents[3]
 
@@ -16,9 +17,12 @@ def test_the_ad_example_counts_views_by_campaign(tmp_path, monkeypatch):
     folder = shutil.copytree(ROOT / "examples/ads", tmp_path / "ads")
     assert len((folder / "ads.py").read_text().splitlines()) < 40
 
-    text = run_command(folder, "run", "ads.py", "events.jsonl", "--json", "--accept", "open_rejects")
+    words = ("run", "ads.py", "events.jsonl", "--json", "--accept", "open_rejects")
 
-    output, _ = json.JSONDecoder().raw_decode(text)
+    output, _ = json.JSONDecoder().raw_decode(run_command(folder, *words, "--stack"))
+    quick, _ = json.JSONDecoder().raw_decode(run_command(folder, *words))
+
+    assert comparable(quick) == comparable(output)
     counts = [(row["start"][17:19], row["key"]["campaign_id"], row["count"]) for row in output["results"]["views"]]
     assert sorted(counts) == [("00", "boots", 2), ("00", "coats", 1), ("10", "boots", 1), ("10", "coats", 1)]
     assert (output["audit"]["balanced"], output["audit"]["rejected_by_reason"]) == (True, {"null_field": 1})
