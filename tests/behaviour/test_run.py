@@ -10,7 +10,7 @@ import numpy as np
 import pytest
 
 from surecount.operate.lifecycle import batch, local_run
-from surecount.operate.lifecycle.local_job import LocalJob
+from surecount.operate.lifecycle.local_job import LocalJob, LocalWindows
 from tests.simulation import commands
 from tests.simulation.flink import Cluster
 from tests.simulation.histories.rules import ms_of
@@ -137,8 +137,9 @@ FAULTS = {
 @pytest.mark.parametrize("kind", FAULTS)
 def test_the_audit_finds_a_fault_of_the_engine(run, monkeypatch, kind):
     step, spoil = FAULTS[kind]
-    right = getattr(LocalJob, step)
-    monkeypatch.setattr(LocalJob, step, lambda job, *arguments: spoil(job, right(job, *arguments)))
+    owner = LocalWindows if step == "close" else LocalJob
+    right = getattr(owner, step)
+    monkeypatch.setattr(owner, step, lambda job, *arguments: spoil(job, right(job, *arguments)))
     done = run(IDS)
     audit = json.loads(done.out)["audit"]
     assert (done.code, audit["balanced"]) == (1, False)

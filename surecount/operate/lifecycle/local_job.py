@@ -40,8 +40,7 @@ class LocalJob:
         self.spec = replace(pipeline.spec(), max_result_bytes=limit, max_copy_bytes=copy_limit)
         self._decode = Decoder(self.spec)
         self._ids = PagedIdLog(_MemoryStore(), source.horizon, source.remember)
-        self._combine = Combiner(replace(self.spec, buckets=1))
-        self._windows = BucketWindows(self.spec, _MemoryStore())
+        self.windows = LocalWindows(self.spec)
 
     def decode(self, batch: Batch) -> tuple[Columns, list[Rejected]]:
         """Return the columns of accepted and filtered records, and the rejected records in their order."""
@@ -66,6 +65,14 @@ class LocalJob:
     def admit(self, ids: Ids, time_ms: Int64s, watermark: int) -> Admitted:
         """Tell which of some records are duplicates or too old, and remember the ids of the others."""
         return self._ids.admit(ids, time_ms, watermark, np.zeros(len(ids), bool))
+
+
+class LocalWindows:
+    """The windows of all aggregates of a spec."""
+
+    def __init__(self, spec: Spec) -> None:
+        self._combine = Combiner(replace(spec, buckets=1))
+        self._windows = BucketWindows(spec, _MemoryStore())
 
     def count(self, columns: Columns, watermark: int) -> list[Output]:
         """Add records to their windows, and return the corrections. Call :meth:`close` for the watermark first."""

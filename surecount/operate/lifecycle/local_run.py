@@ -68,7 +68,7 @@ class LocalRun:
             rows, ids, time_ms = job.arrivals(columns)
             duplicates = rows[job.admit(ids, time_ms, NO_WATERMARK).duplicate]
             columns = columns.only(~np.isin(columns.rows, duplicates))
-        job.count(columns, NO_WATERMARK)
+        job.windows.count(columns, NO_WATERMARK)
 
         self._audit.take_input(values, keys, now_ms, {reject.row: reject.reason for reject in rejects}, duplicates)
         self._rejects += [(one.reason, one.detail) for one in rejects[: rejected.EXPLAINED - len(self._rejects)]]
@@ -84,7 +84,7 @@ class LocalRun:
     def finish(self) -> tuple[Results, Report, rejected.Rejected]:
         """Close all windows. Return their rows in the order of time and key, the audit's report, and the rejects."""
         results: Results = {name: [] for name in self._job.spec.by_name}
-        for outputs in batched(self._job.close(END), _BATCH_RECORDS, strict=False):
+        for outputs in batched(self._job.windows.close(END), _BATCH_RECORDS, strict=False):
             keys, values = ([text.encode() for text in texts] for texts in zip(*outputs, strict=True))
             self._audit.take_results(keys, values)
             for result in map(parse, values):
