@@ -23,7 +23,8 @@ def amount(summary, aggregate="monthly"):
 def change_the_view(meter):
     with closing(sqlite3.connect(meter.run.world.folder / "shop.db")) as database, database:
         for table in ("daily", "daily_all_keys"):
-            assert database.execute(f"UPDATE {table} SET amount = 1 WHERE amount = 93318").rowcount == 1
+            change = f"UPDATE {table} SET amount = 1, amount_exact = 1 WHERE amount = 93318"
+            assert database.execute(change).rowcount == 1
 
 
 def test_events_that_were_too_old_are_refused_until_a_recount_has_them(simulate):

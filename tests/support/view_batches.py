@@ -11,6 +11,7 @@ from sqlalchemy import select
 from surecount.answers.view.database import Database
 from surecount.answers.view.positions import Position
 from surecount.answers.view.records import Batch, Shape
+from surecount.answers.view.shown import shown_rows
 from surecount.answers.view.store import Store
 
 RESULTS, CORRECTIONS = ("shop.results", 0), ("shop.corrections", 0)
@@ -47,7 +48,8 @@ def ends(batch: Batch) -> dict[tuple[str, int], Position]:
 
 def rows(store: Store, shape: Shape = SHAPE) -> list[dict[str, Any]]:
     """The windows of an aggregate as the database has them."""
-    table = store.tables.windows(store.entries[shape])
+    entry = store.entries[shape]
+    table = shown_rows(store.tables.windows(entry))
     with store._database.begin(store._connection):
-        found = store._connection.execute(select(table).order_by(*table.primary_key)).mappings()
+        found = store._connection.execute(select(table).order_by(*table.c[*entry.key, "window_start"])).mappings()
         return [dict(row) for row in found]

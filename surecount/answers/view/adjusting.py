@@ -11,13 +11,14 @@ from dataclasses import dataclass, field
 from itertools import chain
 from typing import Any
 
-from sqlalchemy import ColumnElement, Connection, case, delete, func, insert, literal_column, select
+from sqlalchemy import ColumnElement, Connection, case, func, literal_column, select
 
 from surecount.answers.view.adjusted import Adjusted, Output
 from surecount.answers.view.expressions import is_any, merged_rows
 from surecount.answers.view.records import Batch, Shape, Total
 from surecount.answers.view.row_sets import RowSet
-from surecount.answers.view.stored_totals import At, StoredTotals, digest_of
+from surecount.answers.view.shown import shown_rows
+from surecount.answers.view.stored_totals import EMPTIED, At, StoredTotals, digest_of
 from surecount.answers.view.tables import COUNT, END, LATE, START, Entry, Tables
 from surecount.history.outputs.measures import GUARDS, ROLES, TIMES, Part, is_mergeable
 from surecount.history.outputs.merging import Correction
@@ -59,10 +60,10 @@ class ColumnsError(Exception):
 
 
 def adjusted_in(
-    connection: Connection, tables: Tables, entry: Entry, shapes: Collection[Shape], batch: Batch, kept_since: str
+    connection: Connection, tables: Tables, entry: Entry, shapes: Collection[Shape], batch: Batch, kept_for_all: str
 ) -> list[Change]:
     """The adjusted windows in a batch. Without any in its time, this costs one look at an index."""
-    table = tables.adjusted
+    table, kept_since = tables.adjusted, max(kept_for_all, entry.kept_since)
     newest = select(table.c[START]).where(table.c.name == entry.name).order_by(table.c[START].desc()).limit(1)
     last = connection.scalar(newest) or ""
     if not (last or batch.adjustments):
@@ -84,13 +85,18 @@ def adjusted_in(
 class Adjusting:
     """Changes the tables of one aggregate, once."""
 
-    def __init__(self, connection: Connection, tables: Tables, entry: Entry, kept_ms: int, reread: Reread) -> None:
+    def __init__(
+        self, connection: Connection, tables: Tables, entry: Entry, kept_ms: int, reread: Reread, stamp: str
+    ) -> None:
         self._connection, self._tables, self._entry = connection, tables, entry
         self._kept_ms, self._reread = kept_ms, reread
-        self._windows = RowSet(connection, tables.windows(entry))
+        self._windows = RowSet(connection, tables.windows(entry), stamp)
+        self._all_keys = RowSet(connection, tables.all_keys(entry), stamp)
         self._by = [*entry.key, START, END]
         self._stored = StoredTotals(connection, tables, entry)
         self._mergeable = [part for part in entry.parts if is_mergeable(part)]
+        numbers = [*self._stored.numbers[: 3 + len(entry.sums)], *(entry.parts[part] for part in self._mergeable)]
+        self._names_of_all = [START, END, *numbers]
         self._added: dict[tuple[str, str], Total] = {}
         """What is to be merged into the rows over all keys."""
         self._stale: set[str] = set()
@@ -105,19 +111,12 @@ class Adjusting:
             since = {one.newest.results for one in self._lacking.values() if one.newest}
             counts = {(self._entry.name, at): one.in_results for at, one in self._lacking.items()}
             raise RereadError([min(offsets) for offsets in zip(*since, strict=False)], counts)
-        entry = self._entry
-        names = [
-            START,
-            END,
-            *self._stored.numbers[: 3 + len(entry.sums)],
-            *(entry.parts[part] for part in self._mergeable),
-        ]
         rows = [
             (*at, *self._stored.cells(one, self._mergeable))
             for at, one in self._added.items()
             if at[0] not in self._stale
         ]
-        RowSet(self._connection, self._tables.all_keys(entry)).merge(names, rows)
+        self._all_keys.merge(self._names_of_all, rows)
         stale = sorted(self._stale)
         for begin in range(0, len(stale), _AT_ONCE):
             self._merge_keys_again(stale[begin : begin + _AT_ONCE])
@@ -129,22 +128,23 @@ class Adjusting:
             for index, *row in self._windows.find(self._by, wanted, self._stored.numbers)
         }
         corrections = self._stored.corrections(wanted)
-        rows, gone, states = [], [], []
+        rows, states = [], []
         for index, change in enumerate(changes):
             old, of_window = stored.get(index), corrections.get(index, [])
+            if old is not None and _is_emptied(old):
+                old = None
             adjusted = self._adjusted(change, old, of_window)
             new = adjusted.merged(of_window, self._kept_ms)
             if new is not None:
                 if marks := [part for part in new.parts if ROLES[part[0]].is_mark and part not in self._entry.parts]:
                     raise ColumnsError(self._entry, marks)
                 rows.append((*wanted[index], *self._stored.cells(new, self._entry.parts)))
-            elif old is not None:
-                gone.append(wanted[index])
+            elif old is not None or adjusted.newest is not None:  # a total may take the place of a running one
+                rows.append((*wanted[index], *self._stored.cells(EMPTIED, self._entry.parts)))
             self._note(change.at, old, new)
             unshown = adjusted.in_results + sum(one.total.count for one in of_window) - (new.count if new else 0)
             states.append((self._entry.name, change.at[1], change.digest, change.at[2], unshown, adjusted.to_json()))
         self._windows.put([*self._by, *self._stored.numbers], rows)
-        self._windows.delete(self._by, gone)
         RowSet(self._connection, self._tables.adjusted).put([*_STATE, END, "unshown", "content"], states)
 
     def _adjusted(self, change: Change, row: Total | None, corrections: Sequence[Correction]) -> Adjusted:
@@ -191,7 +191,7 @@ class Adjusting:
 
     def _merge_keys_again(self, starts: Sequence[str]) -> None:
         """Compute rows over all keys from those of the keys."""
-        entry, windows, all_keys = self._entry, self._tables.windows(self._entry), self._tables.all_keys(self._entry)
+        entry, windows = self._entry, shown_rows(self._tables.windows(self._entry))
         columns: dict[str, ColumnElement[Any]] = {name: windows.c[name] for name in (START, END)}
         columns |= {name: func.sum(windows.c[name]) for name in (COUNT, LATE)}
         columns[entry.partial] = is_any(windows.c[entry.partial]) == literal_column("1")
@@ -204,5 +204,18 @@ class Adjusting:
                 have_it = func.count(windows.c[str(entry.column(guard, name))])
                 columns[column] = case((have_it == func.count(), columns[column]))
         rows = select(*columns.values()).where(windows.c[START].in_(starts)).group_by(*windows.c[START, END])
-        self._connection.execute(delete(all_keys).where(all_keys.c[START].in_(starts)))
-        self._connection.execute(insert(all_keys).from_select([*columns], rows))
+        merged = {
+            (start, end): (int(count), int(late), *measures)
+            for start, end, count, late, *measures in self._connection.execute(rows)
+        }
+        all_keys = shown_rows(self._tables.all_keys(entry))
+        for start, end in self._connection.execute(
+            select(*all_keys.c[START, END]).where(all_keys.c[START].in_(starts))
+        ):
+            merged.setdefault((start, end), tuple(self._stored.cells(EMPTIED, self._mergeable)))
+        self._all_keys.put(self._names_of_all, [(*window, *numbers) for window, numbers in merged.items()])
+
+
+def _is_emptied(row: Total) -> bool:
+    """A count of 0 does not tell: the batch may have added a record to a row whose void was read first."""
+    return not (row.count or row.late or row.sums or row.parts)

@@ -7,7 +7,8 @@ client is gone.
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Iterable, Iterator, Sequence
+import uuid
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -16,7 +17,7 @@ from sqlalchemy.schema import SetColumnComment
 
 from surecount.answers.view.database import is_pooled
 from surecount.answers.view.key_types import rank
-from surecount.answers.view.tables import COUNT, END, LATE, POSTGRES, START, Entry, Exact, lite_number
+from surecount.answers.view.tables import COUNT, END, LATE, POSTGRES, START, Entry, Exact, exact_column, lite_number
 from surecount.history.outputs.measures import GUARDS, ROLES, TIMES
 
 Rows = Iterable[tuple[Any, ...]]
@@ -36,16 +37,17 @@ class Staged:
     staging: str
     summed: bool
 
-    def add(self, kept_since: str) -> None:
-        """Add the rows of windows that ended after ``kept_since``."""
+    def add(self, kept_for_all: str, stamp: str) -> None:
+        """Add the rows of the windows that are kept, with ``stamp`` as the time of their change."""
+        entry: Entry = self.table.info["entry"]
+        kept_since = max(kept_for_all, entry.kept_since)
         conflict = merging(self.table, self.names, in_postgres=bool(self.staging)) if self.summed else ""
-        where = f"INSERT INTO {quoted(self.table.schema, self.table.name)} AS t ({_list(self.names)})"
         if self.staging:
-            # In one order, so that two views never wait for each other's rows in a circle.
+            # In the order of the index, so that each of its pages is read once.
             keys = identity(self.table, in_postgres=True)
             since = f"WHERE {END} > '{kept_since}'" if kept_since else ""
-            source = f"SELECT {_list(self.names)} FROM {self.staging} {since} ORDER BY {keys}"
-            execute(self.connection, f"{where} {source}{conflict}")
+            into, values = inserting(self.table, self.names, [*map(quoted, self.names)], stamp)
+            execute(self.connection, f"{into} SELECT {values} FROM {self.staging} {since} ORDER BY {keys}{conflict}")
             return
         end = self.names.index(END)
         exact = [at for at, name in enumerate(self.names) if isinstance(self.table.c[name].type, Exact)]
@@ -60,20 +62,57 @@ class Staged:
                     yield values
 
         driver: Any = self.connection.connection.driver_connection
-        driver.executemany(f"{where} VALUES ({', '.join('?' * len(self.names))}){conflict}", converted())
+        into, values = inserting(self.table, self.names, parameters(self.names), stamp)
+        driver.executemany(f"{into} VALUES ({values}){conflict}", converted())
+
+
+def parameters(names: Sequence[str]) -> list[str]:
+    """SQLite's parameters for some columns. They have numbers, so that a statement can use one twice."""
+    return [f"?{number}" for number in range(1, len(names) + 1)]
+
+
+def inserting(table: Table, names: Sequence[str], values: Sequence[str], stamp: str) -> tuple[str, str]:
+    """The beginning of an INSERT, and its list of expressions, given the SQL ``values`` of the columns ``names``."""
+    columns = _assignments(table, dict(zip(names, values, strict=True)), f"'{stamp}'")
+    return f"INSERT INTO {quoted(table.schema, table.name)} AS t ({_list([*columns])})", ", ".join(columns.values())
+
+
+def replacing(table: Table, names: Sequence[str], *, in_postgres: bool) -> str:
+    """The clause that overwrites some columns of the row with the same identity."""
+    return _on_conflict(table, {name: _both(table, name)[1] for name in names}, in_postgres=in_postgres)
 
 
 def merging(table: Table, names: Sequence[str], *, in_postgres: bool) -> str:
     """The clause that adds to a window. Its numbers follow its end in ``names``."""
     added = names[names.index(END) + 1 :]
-    sums = ", ".join(f"{quoted(name)} = {_merge(table, name, in_postgres=in_postgres)}" for name in added)
-    return f" ON CONFLICT ({identity(table, in_postgres=in_postgres)}) DO UPDATE SET {sums}"
+    merged = {name: _merge(table, name, in_postgres=in_postgres) for name in added}
+    return _on_conflict(table, merged, in_postgres=in_postgres)
+
+
+def _on_conflict(table: Table, values: Mapping[str, str], *, in_postgres: bool) -> str:
+    entry: Entry | None = table.info.get("entry")
+    columns = _assignments(table, values, f"excluded.{quoted(entry.updated_at)}" if entry else "")
+    changes = ", ".join(f"{quoted(name)} = {value}" for name, value in columns.items())
+    return f" ON CONFLICT ({identity(table, in_postgres=in_postgres)}) DO UPDATE SET {changes}"
+
+
+def _assignments(table: Table, values: Mapping[str, str], stamp: str) -> dict[str, str]:
+    """The SQL of each column that is written with some values: also both columns of an amount, and the time."""
+    columns: dict[str, str] = {}
+    for name, value in values.items():
+        exact = exact_column(table, name)
+        columns[exact] = value
+        if exact != name:
+            columns[name] = f"nearest_number({value})"
+    if entry := table.info.get("entry"):
+        columns[entry.updated_at] = stamp
+    return columns
 
 
 def _merge(table: Table, name: str, *, in_postgres: bool) -> str:
     """How the stored and the new value of a column become one."""
     entry: Entry = table.info["entry"]
-    old, new = _both(name)
+    old, new = _both(table, name)
     if name == entry.partial:
         return f"{old} OR {new}"
     if name in (COUNT, LATE):
@@ -81,12 +120,15 @@ def _merge(table: Table, name: str, *, in_postgres: bool) -> str:
     role, field = table.c[name].info["part"]
     guard = GUARDS[role] and entry.column(str(GUARDS[role]), field)
     time = TIMES[role] and entry.column(str(TIMES[role]), field)
-    guards, times = _both(guard) if guard else None, _both(time) if time else None
-    return ROLES[role].pair_sql((old, new), guards, times, in_postgres=in_postgres)
+    guards, times = _both(table, guard) if guard else None, _both(table, time) if time else None
+    merged = ROLES[role].pair_sql((old, new), guards, times, in_postgres=in_postgres)
+    # NULL in an emptied row does not mean that the window lacks the measure.
+    return f"CASE WHEN t.{COUNT} = 0 AND {old} IS NULL THEN {new} ELSE {merged} END"
 
 
-def _both(column: str) -> tuple[str, str]:
-    return f"t.{quoted(column)}", f"excluded.{quoted(column)}"
+def _both(table: Table, name: str) -> tuple[str, str]:
+    column = quoted(exact_column(table, name))
+    return f"t.{column}", f"excluded.{column}"
 
 
 def identity(table: Table, *, in_postgres: bool) -> str:
@@ -134,6 +176,13 @@ def add_column(connection: Connection, table: Table, column: Column[Any]) -> Non
     execute(connection, f"ALTER TABLE {quoted(table.schema, table.name)} ADD COLUMN {quoted(column.name)} {kind}")
     if connection.dialect.supports_comments:
         connection.execute(SetColumnComment(column))
+
+
+def index_changes(connection: Connection, table: Table) -> None:
+    """Add the index by which a load finds the changed rows of an aggregate's table."""
+    entry: Entry = table.info["entry"]
+    where = f"{quoted(table.schema, table.name)} ({quoted(entry.updated_at)})"
+    execute(connection, f"CREATE INDEX _changes_{uuid.uuid4().hex[:12]} ON {where}")
 
 
 def _list(names: Sequence[str]) -> str:

@@ -39,7 +39,8 @@ def read_contents(pipeline: str, store: str, setting: config.Store, scope: Scope
     """Read a database, or the rows of a scope, in one transaction while the block runs. Raises UnavailableError."""
     database = Database(pipeline, setting, read_only=True, timeout_s=_LONGEST_S)
     with closing(database), database.snapshot() as connection:
-        tables = readable(connection, Tables(Namespace.of(pipeline, in_postgres=database.is_postgres)))
+        namespace = Namespace.of(pipeline, in_postgres=database.is_postgres)
+        tables = readable(connection, Tables(namespace), is_audited=True)
         rounded = tables.positions.c["topic", "partition", "rounded_until"]
         yield Contents(
             store=store,

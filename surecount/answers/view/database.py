@@ -18,6 +18,7 @@ from sqlalchemy import Connection, Engine, NullPool, create_engine, event
 from sqlalchemy.exc import DisconnectionError, SQLAlchemyError
 
 from surecount._util import clock, private, text_files
+from surecount.answers.view.key_types import POSTGRES
 from surecount.answers.view.places import url_of
 from surecount.answers.view.sqlite_functions import register
 from surecount.errors import SurecountError
@@ -226,6 +227,16 @@ class Database:
             connection.exec_driver_sql("BEGIN" if self._read_only else "BEGIN IMMEDIATE")
 
         return engine
+
+
+def read_clock(connection: Connection) -> int:
+    """The database's clock, in ms since 1970."""
+    now = (
+        "SELECT floor(extract(epoch FROM clock_timestamp()) * 1000)::bigint"
+        if connection.dialect.name == POSTGRES
+        else "SELECT CAST((julianday('now') - 2440587.5) * 86400000 AS INTEGER)"
+    )
+    return int(connection.exec_driver_sql(now).scalar_one())
 
 
 def is_pooled(connection: Connection) -> bool:

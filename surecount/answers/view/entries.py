@@ -19,6 +19,7 @@ START, END, COUNT, LATE, LATE_BY, PARTIAL = "window_start", "window_end", "count
 
 ADJUSTMENT, REASON = "adjustment", "reason"
 OPEN, AS_OF = "open", "as_of"
+UPDATED_AT = "updated_at"
 
 _MAX_NAME = 63
 _SYSTEM_COLUMNS = ("rowid", "ctid", "xmin", "xmax", "cmin", "cmax", "tableoid")
@@ -46,6 +47,9 @@ class Entry:
     - ``calendar``: the aggregate's windows in that file, if they follow a calendar; the zone by its name.
     - ``adjustment``: the columns of corrections with id and reason of an adjustment.
     - ``running``: None until the aggregate has running totals.
+    - ``updated_at``: the column with the time of a row's last change.
+    - ``exact``: for the column of each amount, the one that has all its digits in SQLite.
+    - ``kept_since``: its windows that ended by this time are deleted. ``_view`` has such a time for all aggregates.
     """
 
     name: str
@@ -59,6 +63,9 @@ class Entry:
     calendar: Mapping[str, Any] | None = None
     adjustment: tuple[str, ...] = ()
     running: RunningNames | None = None
+    updated_at: str = ""
+    exact: Mapping[str, str] = field(default_factory=dict)
+    kept_since: str = ""
 
     @property
     def table_names(self) -> tuple[str, ...]:
@@ -81,6 +88,7 @@ class Entry:
         content["parts"] = [(*part, column) for part, column in self.parts.items()]
         content["calendar"], content["adjustment"] = self.calendar, self.adjustment
         content |= {"running": self.running} if self.running else {}
+        content |= {"updated_at": self.updated_at, "exact": dict(self.exact), "kept_since": self.kept_since}
         return json.dumps(content | {"partial": self.partial, "identity": self.identity, "types": dict(self.types)})
 
     @classmethod
@@ -99,6 +107,9 @@ class Entry:
             calendar=content["calendar"],
             adjustment=tuple(content["adjustment"]),
             running=RunningNames(*content["running"]) if "running" in content else None,
+            updated_at=content["updated_at"],
+            exact=content["exact"],
+            kept_since=content["kept_since"],
         )
 
     def described(self, aggregate: Aggregate) -> Entry:
@@ -113,8 +124,7 @@ class Entry:
         wanted, sums, parts = [*names], dict(self.sums), dict(self.parts)
 
         def free(name: str) -> str:
-            own = [*_OWN_COLUMNS, self.partial, *self.adjustment, *(self.running or ())[1:]]
-            return _free(name, [*self.key, *sums.values(), *parts.values(), *own])
+            return _free(name, replace(self, sums=sums, parts=parts)._column_names())
 
         for one in wanted:
             if isinstance(one, str):
@@ -128,12 +138,32 @@ class Entry:
                     parts[one] = free(f"{ROLES[role].kind}_{name}")
             elif one not in parts and not (role in READINGS and any((r, name) in self.parts for r in READINGS)):
                 parts[one] = free(f"{role}_{name}")
-        return replace(self, sums=sums, parts=parts)
+        return replace(self, sums=sums, parts=parts)._with_exact_columns()
+
+    def _with_exact_columns(self) -> Entry:
+        """Give each amount its second column. That of a renamed column gets a new name, too."""
+        exact: dict[str, str] = {}
+        for (role, _), column in self.measure_columns.items():
+            if ROLES[role].holds == "number" and not ROLES[role].is_count:
+                exact[column] = self.exact.get(column) or _free(
+                    f"{column}_exact", [*self._column_names(), *exact.values()]
+                )
+        return replace(self, exact=exact)
+
+    def _column_names(self) -> list[str]:
+        """The names that a new column must not have."""
+        own = [*_OWN_COLUMNS, self.partial, *self.adjustment, *(self.running or ())[1:], self.updated_at]
+        return [*self.key, *self.sums.values(), *self.parts.values(), *self.exact.values(), *own]
 
     def with_own_columns(self) -> Entry:
-        """Return the entry with columns for the mark, and for adjustments. Fields of these names keep their columns."""
-        taken = [*self.key, *self.sums.values(), *self.parts.values()]
-        return replace(self, partial=_free(PARTIAL, taken), adjustment=(_free(ADJUSTMENT, taken), _free(REASON, taken)))
+        """Return the entry with the columns that it lacks besides those of fields. These keep their names."""
+        taken = self._column_names()
+        return replace(
+            self._with_exact_columns(),
+            partial=self.partial or _free(PARTIAL, taken),
+            adjustment=self.adjustment or (_free(ADJUSTMENT, taken), _free(REASON, taken)),
+            updated_at=self.updated_at or _free(UPDATED_AT, taken),
+        )
 
     def with_running(self, tables: Collection[str]) -> Entry:
         """Return the entry with a table of running totals, whose name is none of ``tables``."""

@@ -12,7 +12,7 @@ from sqlalchemy import Connection, Table, func, insert, inspect, select, update
 from sqlalchemy.schema import CreateSchema
 
 from surecount.answers.view import migrations
-from surecount.answers.view.bulk import add_column, execute, identity, quoted
+from surecount.answers.view.bulk import add_column, execute, identity, index_changes, quoted
 from surecount.answers.view.entries import home_of, shape_of
 from surecount.answers.view.handover import Handover, TableSet
 from surecount.answers.view.records import Shape, Wanted
@@ -33,9 +33,14 @@ FIRST = Generation()
 
 def read_generation(connection: Connection, tables: Tables) -> Generation:
     """The generation of tables that exist. Raises SurecountError if they are of a later version."""
-    if migrations.read_version(connection, tables) != migrations.REBUILT_VERSION:
+    migrations.read_version(connection, tables)
+    if not _has_generation(connection, tables):
         return FIRST
     return Generation(*connection.execute(select(*tables.generation.c["generation", "lacks_until"])).one())
+
+
+def _has_generation(connection: Connection, tables: Tables) -> bool:
+    return inspect(connection).has_table(tables.generation.name, schema=tables.namespace.schema)
 
 
 def exist(connection: Connection, tables: Tables) -> bool:
@@ -79,8 +84,8 @@ def prepare(connection: Connection, tables: Tables, pipeline: str, generation: G
 
 def _note_generation(connection: Connection, tables: Tables, generation: Generation) -> None:
     """Add the table of the generation if it is missing. The first generation has one only if it lacks records."""
-    claim = update(tables.about).where(tables.about.c.version < migrations.REBUILT_VERSION)
-    if connection.execute(claim.values(version=migrations.REBUILT_VERSION)).rowcount:  # a second view finds it done
+    connection.execute(select(tables.about.c.id).with_for_update())  # a second view finds it done
+    if not _has_generation(connection, tables):
         tables.generation.create(connection)
         connection.execute(insert(tables.generation).values(generation))
 
@@ -126,6 +131,7 @@ def add_running(connection: Connection, tables: Tables, shapes: Iterable[Shape])
             entries[shape] = entry = old.with_running([name for one in entries.values() for name in one.table_names])
             tables.running(entry).create(connection)
             _index_keys(connection, tables.running(entry), entry)
+            index_changes(connection, tables.running(entry))
             _change(connection, tables, old, entry)
     return entries
 
@@ -136,6 +142,15 @@ def note_types(connection: Connection, tables: Tables, aggregates: Iterable[Aggr
     for aggregate in aggregates:
         if (old := entries.get(shape_of(aggregate))) is not None:
             _change(connection, tables, old, old.described(aggregate))
+
+
+def note_kept(connection: Connection, tables: Tables, times: Mapping[str, str]) -> dict[Shape, Entry]:
+    """Note up to when the windows of some aggregates are deleted, by their name. Returns all entries."""
+    entries = _locked_entries(connection, tables)
+    for shape, old in entries.items():
+        entries[shape] = replace(old, kept_since=max(old.kept_since, times.get(shape.aggregate, "")))
+        _change(connection, tables, old, entries[shape])
+    return entries
 
 
 def _locked_entries(connection: Connection, tables: Tables) -> dict[Shape, Entry]:
@@ -155,7 +170,10 @@ def _where(table: Table) -> str:
 def _create(connection: Connection, tables: Tables, entry: Entry) -> None:
     """Create those of an aggregate's tables that are missing."""
     tables.add_indexes(entry, _token())
-    tables.metadata.create_all(connection, tables.of(entry))
+    missing = [table for table in tables.of(entry) if not inspect(connection).has_table(table.name, table.schema)]
+    tables.metadata.create_all(connection, missing, checkfirst=False)
+    for table in missing:
+        index_changes(connection, table)
     if entry.identity is not None:
         _index_identity(connection, tables.windows(entry), entry.identity)
         _index_keys(connection, tables.windows(entry), entry)

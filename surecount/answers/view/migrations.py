@@ -7,6 +7,7 @@
 | 4 | adjustments |
 | 5 | exact float sums, and the times of missing offsets |
 | 6 | ``_generation``, from the second generation on. The first one still has version 5 |
+| 7 | ``updated_at``, emptied rows, ``kept_since`` for each aggregate, and two columns for an amount in SQLite |
 
 A view that writes calls :func:`migrate`. A reader may lack the right to, so it calls :func:`readable`.
 """
@@ -16,40 +17,50 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import replace
 from typing import Any
 
 from sqlalchemy import Column, ColumnElement, Connection, Table, cast, false, null, select, update
+from sqlalchemy.schema import SetColumnComment
 
-from surecount.answers.view.bulk import add_column, execute, quoted
+from surecount.answers.view.bulk import add_column, execute, index_changes, quoted
+from surecount.answers.view.database import read_clock
 from surecount.answers.view.entries import Entry
-from surecount.answers.view.records import moment
-from surecount.answers.view.tables import POSTGRES, Namespace, Tables
+from surecount.answers.view.records import format_ms, moment
+from surecount.answers.view.shown import ShownTables, shown_columns
+from surecount.answers.view.tables import POSTGRES, Namespace, Tables, exact_column
 from surecount.engine.fields.reasons import RejectedError
 from surecount.errors import SurecountError
 
-VERSION = 5
-REBUILT_VERSION = 6
+VERSION = 7
 _ADJUSTMENTS_SINCE = 4
+_EXACT_FLOATS_SINCE = 5
 _ADDED_TO_ENTRIES: dict[str, Any] = {
-    "partial": None,
+    "partial": "",
     "identity": None,
     "types": {},
     "parts": [],
     "calendar": None,
     "adjustment": [],
+    "updated_at": "",
+    "exact": {},
+    "kept_since": "",
 }
 
 
 def read_version(connection: Connection, tables: Tables) -> int:
     """The version of tables that exist. Raises SurecountError if a later surecount has written them."""
     version: int = connection.scalar(select(tables.about.c.version)) or VERSION
-    if version > REBUILT_VERSION:
+    if version > VERSION:
         raise SurecountError(
-            f"the view's tables have version {version}, and this surecount knows versions up to {REBUILT_VERSION}",
+            f"the view's tables have version {version}, and this surecount knows versions up to {VERSION}",
             "use the surecount that has written them, or set view.store to another database",
         )
     return version
+
+
+def is_current(connection: Connection, tables: Tables) -> bool:
+    """Whether tables that exist need no migration. Raises as :func:`read_version`."""
+    return read_version(connection, tables) == VERSION
 
 
 def stored_entries(connection: Connection, tables: Tables) -> list[Entry]:
@@ -57,10 +68,7 @@ def stored_entries(connection: Connection, tables: Tables) -> list[Entry]:
     entries = []
     for name, content in connection.execute(select(*tables.entries.c["name", "content"])):
         entry = Entry.of_json(name, _ADDED_TO_ENTRIES | json.loads(content))
-        if not entry.adjustment:
-            named = entry.with_own_columns()
-            entry = replace(named, partial=entry.partial or named.partial)
-        entries.append(entry)
+        entries.append(entry if entry.updated_at else entry.with_own_columns())
     return entries
 
 
@@ -73,7 +81,7 @@ def sample_age(sample: Mapping[str, Any]) -> tuple[int, str]:
 
 
 def migrate(connection: Connection, tables: Tables, new_id: str) -> None:
-    """Add what earlier tables lack. No row of an aggregate is rewritten. Raises as :func:`read_version`.
+    """Add what earlier tables lack. No table is replaced, so SQL views on them stay. Raises as :func:`read_version`.
 
     An older view that still runs would ignore new measures, adjustments and remainders. It stops at its next write,
     because the tables then have ``new_id``.
@@ -93,26 +101,56 @@ def migrate(connection: Connection, tables: Tables, new_id: str) -> None:
     for table, names in _lacking_columns(tables, entries, version).items():
         for name in names:
             add_column(connection, table, table.c[name])
-    connection.execute(update(positions).values(rounded_until=positions.c.next_offset))
+    if version < _EXACT_FLOATS_SINCE:
+        connection.execute(update(positions).values(rounded_until=positions.c.next_offset))
+    stamp = format_ms(read_clock(connection))
+    add_column(connection, about, about.c.updated_at)
+    connection.execute(update(about).values(updated_at=stamp))
     for entry in entries:
+        for table in (*tables.of(entry), *([tables.running(entry)] if entry.running else [])):
+            _add_updated_at(connection, table, entry, stamp)
         row = update(tables.entries).where(tables.entries.c.name == entry.name)
         connection.execute(row.values(content=entry.to_json()))
 
 
-def readable(connection: Connection, tables: Tables) -> Tables:
-    """Return tables for SELECT that have the rows and columns of migrated ones. Raises as :func:`read_version`."""
+def _add_updated_at(connection: Connection, table: Table, entry: Entry, stamp: str) -> None:
+    """Give all rows the time of the migration. In SQLite, also move the exact amounts to their own columns."""
+    where, column = quoted(table.schema, table.name), table.c[entry.updated_at]
+    if connection.dialect.name == POSTGRES:
+        # A default rewrites no row, and sends nothing to subscribers.
+        kind = column.type.compile(connection.dialect)
+        execute(connection, f"ALTER TABLE {where} ADD COLUMN {quoted(column.name)} {kind} DEFAULT '{stamp}'")
+        execute(connection, f"ALTER TABLE {where} ALTER COLUMN {quoted(column.name)} DROP DEFAULT")
+        connection.execute(SetColumnComment(column))
+    else:
+        add_column(connection, table, column)
+        changes = [f"{quoted(column.name)} = '{stamp}'"]
+        for name in (name for name in entry.exact if name in table.c):
+            exact = exact_column(table, name)
+            add_column(connection, table, table.c[exact])
+            changes += [f"{quoted(exact)} = {quoted(name)}", f"{quoted(name)} = nearest_number({quoted(name)})"]
+        execute(connection, f"UPDATE {where} SET {', '.join(changes)}")
+    index_changes(connection, table)
+
+
+def readable(connection: Connection, tables: Tables, *, is_audited: bool = False) -> Tables:
+    """Return :class:`ShownTables`, with the rows and columns of migrated ones. Raises as :func:`read_version`."""
     version = read_version(connection, tables)
-    if version >= VERSION:
-        return tables
-    return _EarlierTables(tables.namespace, stored_entries(connection, tables), version)
+    if version < VERSION:
+        return _EarlierTables(tables.namespace, stored_entries(connection, tables), version)
+    if is_audited:
+        return ShownTables(tables.namespace, is_audited=True)
+    if tables.for_reading is None:
+        tables.for_reading = ShownTables(tables.namespace)
+    return tables.for_reading
 
 
 def _lacking_columns(tables: Tables, entries: Sequence[Entry], version: int) -> dict[Table, Sequence[str]]:
-    """The names of the columns that were added after a version, by their table."""
+    """The columns that were added after a version, and that readers use, by their table."""
     added: list[tuple[int, Table, Sequence[str]]] = [
         (_ADJUSTMENTS_SINCE, tables.books, ["adjusted", "voided"]),
-        (5, tables.missing, ["ended_by", "started_by"]),
-        (5, tables.positions, ["rounded_until"]),
+        (_EXACT_FLOATS_SINCE, tables.missing, ["ended_by", "started_by"]),
+        (_EXACT_FLOATS_SINCE, tables.positions, ["rounded_until"]),
     ]
     for entry in entries:
         added.append((2, tables.windows(entry), [entry.partial]))
@@ -122,12 +160,13 @@ def _lacking_columns(tables: Tables, entries: Sequence[Entry], version: int) -> 
 
 
 class _EarlierTables(Tables):
-    """Tables of an earlier version. A subquery stands for each one that lacks columns."""
+    """Tables of an earlier version. A subquery stands for each one that may lack columns."""
 
     def __init__(self, namespace: Namespace, entries: Sequence[Entry], version: int) -> None:
         super().__init__(namespace)
         lacking = _lacking_columns(Tables(namespace), entries, version)
-        self._subqueries = {table.name: _completed(table, names) for table, names in lacking.items()}
+        self._lacking = {table.name: names for table, names in lacking.items()}
+        self._subqueries: dict[str, Table] = {}
         self.books = self._stand_in(self.books)
         self.missing = self._stand_in(self.missing)
         self.positions = self._stand_in(self.positions)
@@ -139,12 +178,14 @@ class _EarlierTables(Tables):
         return self._stand_in(super()._of_aggregate(name, entry, comment, columns))
 
     def _stand_in(self, table: Table) -> Table:
-        return self._subqueries.get(table.name, table)
+        if table.name not in self._subqueries:
+            self._subqueries[table.name] = _completed(table, self._lacking.get(table.name, ()))
+        return self._subqueries[table.name]
 
 
 def _completed(table: Table, lacking: Sequence[str]) -> Table:
-    """A subquery with all columns of a table."""
-    columns = [_value_of(column) if column.name in lacking else column for column in table.c]
+    """A subquery with the columns that readers use. Until version 7, the only column of an amount is exact."""
+    columns = [_value_of(column) if column.name in lacking else column for column in shown_columns(table)]
     subquery: Any = select(*columns).subquery(table.name)
     subquery.info = table.info
     return subquery  # type: ignore[no-any-return]

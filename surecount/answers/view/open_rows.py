@@ -26,11 +26,11 @@ Running = Mapping[At, tuple[Total, str]]
 class OpenRows:
     """The table of running totals of an entry that has one, during a transaction."""
 
-    def __init__(self, connection: Connection, tables: Tables, entry: Entry) -> None:
+    def __init__(self, connection: Connection, tables: Tables, entry: Entry, stamp: str) -> None:
         assert entry.running is not None
         self._connection, self._tables, self._entry, self._names = connection, tables, entry, entry.running
         self._stored = StoredTotals(connection, tables, entry)
-        self._rows = RowSet(connection, tables.running(entry))
+        self._rows = RowSet(connection, tables.running(entry), stamp)
         self._by = [START, entry.running.digest]
 
     def replace(self, running: Running) -> None:

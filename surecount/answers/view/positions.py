@@ -7,11 +7,15 @@ from dataclasses import dataclass
 
 from sqlalchemy import Connection, Table, inspect, select
 
-from surecount.answers.view.database import Database
+from surecount.answers.view.database import Database, read_clock
 from surecount.answers.view.migrations import readable
 from surecount.answers.view.records import Missing
-from surecount.answers.view.tables import POSTGRES, Namespace, Tables
+from surecount.answers.view.tables import Namespace, Tables
 from surecount.cluster.kafka.partition import TopicPartition
+
+__all__ = [
+    "Position", "Positions", "read_clock", "read_missing", "read_positions", "read_progress", "read_running_positions",
+]  # fmt: skip
 
 
 @dataclass(frozen=True)
@@ -65,13 +69,3 @@ def read_progress(database: Database, pipeline: str) -> tuple[dict[TopicPartitio
             return {}, []
         tables = readable(connection, tables)
         return read_positions(connection, tables), read_missing(connection, tables)
-
-
-def read_clock(connection: Connection) -> int:
-    """The database's clock, in ms since 1970."""
-    now = (
-        "SELECT floor(extract(epoch FROM clock_timestamp()) * 1000)::bigint"
-        if connection.dialect.name == POSTGRES
-        else "SELECT CAST((julianday('now') - 2440587.5) * 86400000 AS INTEGER)"
-    )
-    return int(connection.exec_driver_sql(now).scalar_one())

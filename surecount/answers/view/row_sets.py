@@ -12,8 +12,8 @@ from typing import Any
 import orjson
 from sqlalchemy import Connection, Table
 
-from surecount.answers.view.bulk import identity, merging, quoted
-from surecount.answers.view.tables import POSTGRES, Exact, lite_number
+from surecount.answers.view.bulk import inserting, merging, parameters, quoted, replacing
+from surecount.answers.view.tables import POSTGRES, Exact, exact_column, lite_number
 
 Rows = Sequence[Sequence[Any]]
 
@@ -22,17 +22,20 @@ _GIVEN = "jsonb_array_elements(CAST(\0 AS jsonb)) AS given (v)"
 
 
 class RowSet:
-    """A table during a transaction. Values are read as the driver gives them."""
+    """A table during a transaction. Values are read as the driver gives them.
 
-    def __init__(self, connection: Connection, table: Table) -> None:
-        self._table, self._dialect = table, connection.dialect
+    To write the rows of an aggregate, give the transaction's ``stamp``.
+    """
+
+    def __init__(self, connection: Connection, table: Table, stamp: str = "") -> None:
+        self._table, self._dialect, self._stamp = table, connection.dialect, stamp
         self._driver: Any = connection.connection.driver_connection
         self._in_postgres = connection.dialect.name == POSTGRES
         self._name = quoted(table.schema, table.name)
 
     def find(self, by: Sequence[str], wanted: Rows, columns: Sequence[str]) -> Iterator[Sequence[Any]]:
         """The rows whose columns ``by`` have one of the ``wanted`` values: its index there, then ``columns``."""
-        chosen = ", ".join(f"t.{quoted(name)}" for name in columns)
+        chosen = ", ".join(f"t.{quoted(exact_column(self._table, name))}" for name in columns)
         for condition, rows in self._matches(by, wanted):
             if self._in_postgres:
                 # OFFSET keeps the planner from reading the whole table for each batch.
@@ -53,9 +56,7 @@ class RowSet:
 
     def put(self, names: Sequence[str], rows: Rows) -> None:
         """Insert rows, or replace those with their identity."""
-        values = ", ".join(f"{quoted(name)} = excluded.{quoted(name)}" for name in names)
-        unique = identity(self._table, in_postgres=self._in_postgres)
-        self._insert(names, rows, f" ON CONFLICT ({unique}) DO UPDATE SET {values}")
+        self._insert(names, rows, replacing(self._table, names, in_postgres=self._in_postgres))
 
     def merge(self, names: Sequence[str], rows: Rows) -> None:
         """Insert windows, or merge them into those with their identity."""
@@ -69,12 +70,13 @@ class RowSet:
         for row in converted:
             for at in exact:
                 row[at] = lite_number(row[at])
-        into = f"INSERT INTO {self._name} AS t ({', '.join(map(quoted, names))})"
         if self._in_postgres:
-            values = ", ".join(self._value(name, at) for at, name in enumerate(names))
+            given = [self._value(name, at) for at, name in enumerate(names)]
+            into, values = inserting(self._table, names, given, self._stamp)
             self._run(f"{into} SELECT {values} FROM {_GIVEN}{conflict}", converted)
         else:
-            self._driver.executemany(f"{into} VALUES ({', '.join('?' * len(names))}){conflict}", converted)
+            into, values = inserting(self._table, names, parameters(names), self._stamp)
+            self._driver.executemany(f"{into} VALUES ({values}){conflict}", converted)
 
     def _matches(self, by: Sequence[str], wanted: Rows) -> Iterator[tuple[str, Rows]]:
         """Conditions that can use an index, one for each pattern of NULLs. Their rows: the index, then the values."""

@@ -1,5 +1,7 @@
 """Exact numbers in SQLite, whose own have 64 bits. Larger ones, and decimals, are texts there.
 
+Other programs cannot compare such texts, so each amount also has a column with the nearest number.
+
 SQL calls these functions by the names in :func:`register`.
 """
 
@@ -23,6 +25,7 @@ def register(connection: sqlite3.Connection) -> None:
     """Make the functions known to a connection."""
     # It fails beyond 64 bits, as PostgreSQL does. SQLite's own + would continue with floating-point numbers.
     connection.create_function("count_add", 2, operator.add, deterministic=True)
+    connection.create_function("nearest_number", 1, nearest_number, deterministic=True)
     connection.create_function("exact_add", 2, exact_add, deterministic=True)
     connection.create_function("exact_total", 3, exact_total, deterministic=True)
     connection.create_function("exact_order", 1, exact_order, deterministic=True)
@@ -33,6 +36,11 @@ def register(connection: sqlite3.Connection) -> None:
     connection.create_aggregate("exact_min", 1, _Min)  # type: ignore[arg-type]
     connection.create_aggregate("exact_max", 1, _Max)  # type: ignore[arg-type]
     connection.create_aggregate("exact_latest", 2, _Latest)  # type: ignore[arg-type]
+
+
+def nearest_number(value: Stored) -> int | float | None:
+    """Return a number that SQLite compares by its value. Beyond the largest double, it is infinite."""
+    return float(value) if isinstance(value, str) else value
 
 
 def exact_add(one: Stored, other: Stored) -> Stored:

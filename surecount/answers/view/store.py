@@ -1,13 +1,15 @@
 """Write batches, and the positions behind them, in one transaction.
 
 So the tables hold each record up to the positions once, whatever is killed. A position changes by compare-and-set: a
-view that was too slow finds another one, and begins again from there.
+view that was too slow finds another one, and begins again from there. Several views read and send their batches at
+once, but only one changes rows at a time (:mod:`surecount.answers.view.changes`).
 """
 
 from __future__ import annotations
 
 import operator
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from typing import Any
 
 from psycopg.errors import DependentObjectsStillExist
@@ -20,15 +22,15 @@ from sqlalchemy import (
     func,
     insert,
     literal_column,
-    or_,
     select,
     update,
 )
 from sqlalchemy.dialects import postgresql, sqlite
 
-from surecount.answers.view import handover, layout
+from surecount.answers.view import handover, layout, migrations
 from surecount.answers.view.adjusting import Adjusting, ColumnsError, Reread, RereadError, adjusted_in
 from surecount.answers.view.bulk import Staged, execute, quoted, stage
+from surecount.answers.view.changes import take_stamp
 from surecount.answers.view.database import Database, RefusedDataError
 from surecount.answers.view.entries import home_of, shape_of
 from surecount.answers.view.open_rows import OpenRows
@@ -61,6 +63,7 @@ from surecount.history.journal.generations import OtherGenerationError
 from surecount.model.spec import Aggregate
 
 _REPLACE_S = 600
+_MIGRATE_S = 6 * 3_600
 _ASK_S = 10
 """The limit for reading positions or the clock. While a view waits, its consumer group cannot rebalance."""
 _EXPIRED_AT_ONCE = 20_000
@@ -72,10 +75,6 @@ class FencedError(SurecountError):
 
 class _GrownError(Exception):
     """Another view has changed the tables of aggregates."""
-
-
-class _SharedLockError(Exception):
-    """The batch has outputs of adjusted windows, so no other view may write meanwhile."""
 
 
 ReadResults = Callable[[Sequence[int], Positions], Iterable[tuple[int, int, bytes | None]]]
@@ -119,6 +118,10 @@ class Store:
                 self.is_aside = self._main_generation() < generation.number and not is_spare
                 if self.is_aside:
                     self.tables = self._tables(aside=generation.number)
+                is_current = not layout.exist(self._connection, self.tables) or migrations.is_current(
+                    self._connection, self.tables
+                )
+            with self._transaction(None if is_current else _MIGRATE_S):
                 self.id = layout.prepare(self._connection, self.tables, pipeline, generation)
                 self.entries = layout.read_entries(self._connection, self.tables)
                 self._seal()
@@ -126,6 +129,14 @@ class Store:
         except BaseException:
             self.close()
             raise
+
+    @contextmanager
+    def _transaction(self, timeout_s: int | None) -> Iterator[None]:
+        """Run a transaction in which one statement may take all of ``timeout_s``. None is the usual limit."""
+        with self._database.begin(self._connection, timeout_s):
+            if timeout_s is not None and self._database.is_postgres:
+                self._connection.exec_driver_sql(f"SET LOCAL statement_timeout = '{timeout_s}s'")
+            yield
 
     def _tables(self, *, is_spare: bool = False, aside: int | None = None) -> Tables:
         in_postgres = self._database.is_postgres
@@ -203,15 +214,13 @@ class Store:
         Raises FencedError, RefusedDataError if the database refuses the data, or UnavailableError. After the last one,
         only the positions in the database tell whether the batch was committed.
         """
-        is_alone, reread = bool(batch.adjustments), Reread()
+        reread = Reread()
         while True:
             self._grow(batch.sums)
             try:
-                return self._write(batch, was, now, reread, is_alone=is_alone)
+                return self._write(batch, was, now, reread)
             except _GrownError:
                 continue
-            except _SharedLockError:
-                is_alone = True
             except RereadError as needed:
                 self._reread(needed, reread)
             except ColumnsError as needed:
@@ -229,29 +238,28 @@ class Store:
             if entry is not None and (at := (entry.name, (window.key, window.start, window.end))) in needed.windows:
                 reread[at][1].append((partition, offset, window))
 
-    def _write(self, batch: Batch, was: Positions, now: Positions, reread: Reread, *, is_alone: bool) -> None:
+    def _write(self, batch: Batch, was: Positions, now: Positions, reread: Reread) -> None:
         with self._database.begin(self._connection):
             self._check_entries(batch)
             homes = self._homes(batch)
             staged = list(self._stage(homes))
             self._advance(was, now)
-            kept_since = self._check_id(is_alone=is_alone)
+            kept_since = self._check_id(is_alone=bool(homes))
             self._check_entries(batch)  # now they cannot change until the commit
+            stamp = take_stamp(self._connection, self.tables) if homes else ""
             adjusted = [
                 (entry, changes)
                 for entry, own in homes
                 if (changes := adjusted_in(self._connection, self.tables, entry, own.totals, own, kept_since))
             ]
-            if adjusted and not is_alone:
-                raise _SharedLockError
             for rows in staged:
-                rows.add(kept_since)
+                rows.add(kept_since, stamp)
             for entry, changes in adjusted:
                 kept_ms = self._sets_kept_ms(entry.shape.aggregate)
-                Adjusting(self._connection, self.tables, entry, kept_ms, reread).apply(changes)
+                Adjusting(self._connection, self.tables, entry, kept_ms, reread, stamp).apply(changes)
             for entry, own in homes:
                 if entry.running:
-                    OpenRows(self._connection, self.tables, entry).follow(own)
+                    OpenRows(self._connection, self.tables, entry, stamp).follow(own)
             self._book(batch)
             if batch.missing:
                 self._connection.execute(insert(self.tables.missing), [vars(one) for one in batch.missing])
@@ -311,10 +319,12 @@ class Store:
             for at, offset, (window, total, as_of) in sorted(totals, key=lambda one: one[2].as_of):
                 if window.end > since and (at not in stored or offset >= stored[at].next_offset):
                     rows.setdefault(window.shape, {})[window.key, window.start, window.end] = total, as_of
+            stamp = take_stamp(connection, self.tables) if rows else ""
             for shape, running in rows.items():
                 entry = home_of(shape, self.entries, self._present)
                 assert entry is not None
-                OpenRows(connection, self.tables, entry).replace(running)
+                kept = {at: total for at, total in running.items() if at[2] > entry.kept_since}
+                OpenRows(connection, self.tables, entry, stamp).replace(kept)
             moved = []
             for at, position in now.items():
                 was = stored.get(at, position)
@@ -323,19 +333,25 @@ class Store:
             RowSet(connection, table).put(["topic", "partition", "next_offset", "topic_id", "complete_ms"], moved)
             delete_orphans(connection, self.tables, self.entries.values())
 
-    def expire(self, before: str) -> bool:
-        """Delete windows that ended before a time, some thousand at once. Returns whether there may be more.
+    def expire(self, of_all: str, by_aggregate: Mapping[str, str] | None = None) -> bool:
+        """Delete old windows, some thousand at once. Returns whether there may be more.
 
-        Later corrections of these windows are left out, too.
+        These are the windows that ended by the time ``of_all``, which may be empty, or by the time of their aggregate.
+        Their later corrections are left out, too.
         """
         about = self.tables.about
-        is_older = or_(about.c.kept_since.is_(None), about.c.kept_since < before)
         with self._database.begin(self._connection):
-            # This waits for writers that have read the old time, so nobody adds older windows afterwards.
-            self._connection.execute(update(about).where(is_older).values(kept_since=before))
+            # This waits for writers that have read the old times, so nobody adds older windows afterwards.
+            kept_since = self._check_id(is_alone=True)
+            if of_all > kept_since:
+                self._connection.execute(update(about).values(kept_since=of_all))
+            entries = layout.note_kept(self._connection, self.tables, by_aggregate or {})
+        self.entries = entries
         row: ColumnClause[Any] = literal_column("ctid" if self._database.is_postgres else "rowid")
         more = False
-        for entry in self.entries.values():
+        for entry in entries.values():
+            if not (before := max(of_all, kept_since, entry.kept_since)):
+                continue
             for table in (*self.tables.of(entry), self.tables.adjusted):
                 # A window starts before it ends, so the index on the start helps.
                 old = select(row).select_from(table).where(table.c[START] < before, table.c[END] <= before)
@@ -363,9 +379,7 @@ class Store:
             return
         # The first null key of a large table needs new indexes.
         is_slow = any(shape.has_nulls for shape in missing)
-        with self._database.begin(self._connection, _REPLACE_S if is_slow else None):
-            if is_slow and self._database.is_postgres:
-                self._connection.exec_driver_sql(f"SET LOCAL statement_timeout = '{_REPLACE_S}s'")
+        with self._transaction(_REPLACE_S if is_slow else None):
             self.entries = layout.grow(self._connection, self.tables, missing, self._present)
             self._seal()
 
@@ -456,8 +470,6 @@ class Store:
             ]  # fmt: skip
             if corrections:
                 yield stage(self._connection, self.tables.corrections(entry), names, corrections, summed=False)
-        # All views write to the same rows here. These are last, so that they are locked for a short time only.
-        for entry, batch in ordered:
             totals_of_all = batch.over_all_keys(*batch.totals).items()
             yield self._stage_windows(entry, self.tables.all_keys(entry), (), totals_of_all)
 

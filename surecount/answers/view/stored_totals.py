@@ -22,6 +22,9 @@ from surecount.history.outputs.values import Amount
 At = tuple[Key, str, str]
 """A key, and start and end of a window."""
 
+EMPTIED = Total(0, 0, {})
+"""The numbers of a row that no longer counts. It stays, so that a load of changed rows finds it."""
+
 
 def digest_of(at: At) -> str:
     """Identify a key and window. A key may be too long for a further index."""

@@ -26,7 +26,7 @@ from surecount.history.outputs.roles import Holds
 
 __all__ = [
     "COLUMN_TYPES", "COUNT", "END", "LATE", "LATE_BY", "POSTGRES", "START", "Entry", "Exact", "Moment", "Namespace",
-    "Tables", "lite_number", "moment_of", "names_of", "new_entry",
+    "Tables", "exact_column", "lite_number", "moment_of", "names_of", "new_entry",
 ]  # fmt: skip
 
 _MAX_INT64 = (1 << 63) - 1
@@ -73,6 +73,11 @@ COLUMN_TYPES: dict[Holds, types.TypeEngine[Any]] = {
 """The types of the columns of measures."""
 
 
+def exact_column(table: Table, name: str) -> str:
+    """The column that has the exact value of another one. In SQLite, that of an amount has only the nearest number."""
+    return str(table.c[name].info.get("exact", name))
+
+
 def moment_of(at: datetime) -> str:
     """Write a time as :func:`surecount.answers.view.records.moment` does."""
     return format_ms(round(at.astimezone(UTC).timestamp() * 1000))
@@ -110,6 +115,8 @@ class Tables:
 
     def __init__(self, namespace: Namespace) -> None:
         self.namespace = namespace
+        self.for_reading: Tables | None = None
+        """Kept by :func:`surecount.answers.view.migrations.readable`, so that statements can be cached."""
         self._lock = threading.Lock()
         self.metadata = MetaData(schema=namespace.schema)
         self.about = self._table(
@@ -118,6 +125,7 @@ class Tables:
             Column("pipeline", Text, nullable=False, comment="the pipeline whose results are here"),
             Column("version", Integer, nullable=False, comment="version of this layout"),
             Column("kept_since", Moment, comment="windows that ended before this time are deleted"),
+            Column("updated_at", Moment, comment="the time of the last change of a row of an aggregate"),
             comment="The view itself, in one row",
         )
         self.positions = self._table(
@@ -193,7 +201,7 @@ class Tables:
         """The table with the windows of an aggregate. A primary key has no NULL, so it may have ``entry.identity``."""
         has_key = entry.identity is None
         return self._of_aggregate(
-            entry.name, entry, f"Windows of {entry.shape.aggregate}: results plus corrections",
+            entry.name, entry, f"Windows of {entry.shape.aggregate}: results plus corrections; count is 0 if emptied",
             lambda: [*_key_columns(entry, primary_key=has_key), *_window_columns(entry, primary_key=has_key)],
         )  # fmt: skip
 
@@ -242,7 +250,10 @@ class Tables:
         with self._lock:
             table = self.metadata.tables.get(self._key(name))
             if table is None or table.info["entry"] != entry:
-                table = self._table(name, *columns(), comment=comment)
+                own = columns()
+                exact = _exact_columns(entry, own) if self.namespace.schema is None else []
+                updated_at = Column(entry.updated_at, Moment, comment="when the view last wrote the row")
+                table = self._table(name, *own, updated_at, *exact, comment=comment)
                 table.info["entry"] = entry
             return table
 
@@ -297,6 +308,16 @@ def _correction_columns(entry: Entry) -> list[Column[Any]]:
         Column(entry.adjustment[0], Text, comment="id of the recount or void; NULL for late records"),
         Column(entry.adjustment[1], Text, comment="the reason that was given for it"),
     ]
+
+
+def _exact_columns(entry: Entry, columns: Iterable[Column[Any]]) -> list[Column[Any]]:
+    """The second columns of amounts in SQLite. Each first one gets the name of its second one in ``info``."""
+    exact: list[Column[Any]] = []
+    for column in columns:
+        if name := entry.exact.get(column.name):
+            column.info["exact"] = name
+            exact.append(Column(name, Exact(), info={"part": (*column.info["part"], "exact")}))
+    return exact
 
 
 def _time_columns(*, primary_key: bool) -> list[Column[Any]]:

@@ -280,7 +280,7 @@ class Questions:
             self._repeat_an_output(random)
 
     def _change_a_row(self) -> None:
-        newest = "SELECT rowid FROM daily ORDER BY window_start DESC LIMIT 1"
+        newest = "SELECT rowid FROM daily WHERE count <> 0 ORDER BY window_start DESC LIMIT 1"
         with closing(sqlite3.connect(self._desk.database)) as database, database:
             changed = database.execute(f"UPDATE daily SET amount = amount + 1 WHERE rowid = ({newest})").rowcount
         if changed and self._desk.ask("audit", "--view", codes=(0, 1))["balanced"]:

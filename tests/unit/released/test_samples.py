@@ -167,7 +167,7 @@ def test_the_view_answers_before_and_after_its_migration(scenario: Scenario, pip
     fill(pipeline, pipeline.view, [])
     assert {*map(totals, names)} == {(len(counted), sum(event["amount"] for event in counted))}
     with closing(sqlite3.connect(copy / "shop.db")) as database:
-        assert database.execute("SELECT version FROM _view").fetchall() == [(5,)]
+        assert database.execute("SELECT version FROM _view").fetchall() == [(7,)]
 
 
 @amending

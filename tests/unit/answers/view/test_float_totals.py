@@ -7,10 +7,11 @@ from dataclasses import replace
 from fractions import Fraction
 
 import pytest
-from sqlalchemy import text
+from sqlalchemy import inspect, text
 
 from surecount.answers.view import period_source, queries
 from surecount.answers.view.answers import Answers
+from surecount.answers.view.bulk import quoted
 from surecount.answers.view.database import Database
 from surecount.answers.view.period_store import Loaded, lines_of
 from surecount.history.journal.entries import Close, Cut
@@ -132,11 +133,28 @@ def weighing(weight, *, late=False, **more):
     return record | {"sum": record["sum"] | {"weight": weight}, **more}
 
 
+def remove_version_7(store):
+    connection, database = store._connection, store._database
+    with database.begin(connection):
+        for entry in store.entries.values():
+            for table in store.tables.of(entry):
+                [index] = (
+                    one for one in inspect(connection).get_indexes(table.name, table.schema) if "changes" in one["name"]
+                )
+                connection.execute(text(f"DROP INDEX {quoted(table.schema, index['name'])}"))
+                connection.execute(text(f"ALTER TABLE {table} DROP COLUMN updated_at"))
+                for name, exact in () if database.is_postgres else entry.exact.items():
+                    connection.execute(text(f"UPDATE {table} SET {name} = {exact}"))
+                    connection.execute(text(f"ALTER TABLE {table} DROP COLUMN {exact}"))
+        connection.execute(text(f"ALTER TABLE {store.tables.about} DROP COLUMN updated_at"))
+
+
 def test_tables_of_version_4_keep_their_rounded_sums_and_pass_the_audit(view):
     pipeline, topics = shop(view), Topics()
     topics.write(weighing(0.1, remainder={"sum": {"weight": [1e-18]}}))
     with closing(topics.store(pipeline)) as store:
         topics.read(store)
+        remove_version_7(store)
     database, schema = Database("shop", pipeline.view), "shop." * ("password_env" in view)
     with closing(database), database.connect() as connection, database.begin(connection):
         for table in ("per_customer", "per_customer_all_keys"):  # as that version has read it

@@ -39,7 +39,7 @@ def test_old_tables_answer_and_take_measures(view, request):
 
     fill(old, old.view, [])
     new_id, version, migrated = state(old)
-    assert (version, migrated, ask(old)) == (5, stored, rows)
+    assert (version, migrated, ask(old)) == (7, stored, rows)
     assert new_id != old_id  # so a view of version 2 that still runs is fenced
 
     records = (json.loads(window("ada", hour, 1, 9, late=not hour)) | {"max": {"amount": 9}} for hour in (0, 2))
