@@ -73,6 +73,9 @@ def _reading(
     first_date: Annotated[
         str | None, _option("--first-date", "COLUMN", "Read the first of two dates in its cells.")
     ] = None,
+    backslash_quotes: Annotated[
+        bool, _option("--backslash-quotes", None, 'Read \\" in a cell as a quote, as Spark writes it.')
+    ] = False,
 ) -> Reading:
     """Combine the options. Raises SurecountError if one is invalid."""
     names, joined = (() if text is None else tuple(map(str.strip, text.split(","))) for text in (columns, join))
@@ -80,5 +83,5 @@ def _reading(
     return Reading(
         cast("Format | None", file_format), each, tuple(null or ()), names, delimiter, decimal_comma, encoding,
         tuple(numbers or ()), tuple(comma_numbers or ()), joined, short_rows, header_line,
-        ",".join(skip_lines or ()), ",".join(keep_lines or ()), trim, first_date,
+        ",".join(skip_lines or ()), ",".join(keep_lines or ()), trim, first_date, backslash_quotes,
     )  # fmt: skip

@@ -20,7 +20,7 @@ from surecount.cluster.kafka.clients import Consumer
 from surecount.cluster.kafka.refusals import NoBrokerError, check_allowed
 from surecount.cluster.kafka.rights import Right
 from surecount.cluster.kafka.settings import Topic
-from surecount.cluster.kafka.transactional_producer import FENCED, Record, TransactionalProducer
+from surecount.cluster.kafka.transactional_producer import FENCED, Record, Records, TransactionalProducer
 from surecount.errors import SurecountError
 from surecount.model.config import Kafka
 
@@ -168,7 +168,7 @@ class PositionedProducer:
             ) from error
         return self._committed
 
-    def send(self, records: Sequence[Record], end: OffsetAndMetadata) -> None:
+    def send(self, records: Sequence[Record | Records], end: OffsetAndMetadata) -> None:
         """Commit records and the position after them, or raise EndedError."""
         self._deadline = clock.monotonic() + self._give_up_s
         try:
@@ -183,7 +183,7 @@ class PositionedProducer:
             raise
         self._committed = end
 
-    def _try_transaction(self, records: Sequence[Record], end: OffsetAndMetadata) -> bool:
+    def _try_transaction(self, records: Sequence[Record | Records], end: OffsetAndMetadata) -> bool:
         """Return whether a transaction was committed; False means that it was aborted and may be repeated."""
         try:
             position = ClientPartition(self._topic, 0, end.offset, end.metadata)

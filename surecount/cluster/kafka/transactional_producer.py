@@ -9,10 +9,11 @@ Two bugs of librdkafka could block a caller forever:
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
+from itertools import repeat
 from threading import Thread
 from typing import Any
 
@@ -66,6 +67,15 @@ class Record:
     partition: int = _BY_KEY
     timestamp_ms: int = _NOW
     headers: Headers | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Records:
+    """Many records of one topic, which cost much less than a :class:`Record` for each. ``keys`` may be empty."""
+
+    topic: str
+    values: Sequence[bytes]
+    keys: Sequence[bytes | None] = ()
 
 
 @dataclass
@@ -173,7 +183,7 @@ class TransactionalProducer:
             self._call_in_thread(ask)
         return found[-1]
 
-    def transact(self, records: Iterable[Record], offsets: Offsets) -> None:
+    def transact(self, records: Iterable[Record | Records], offsets: Offsets) -> None:
         """Commit records and offsets in one transaction.
 
         Raises KafkaException. Kafka may then still have committed the transaction if ``is_undecided`` is set.
@@ -188,12 +198,15 @@ class TransactionalProducer:
             self._producer.poll(0)
             raise
 
-    def _transact(self, records: Iterable[Record], offsets: Offsets) -> None:
+    def _transact(self, records: Iterable[Record | Records], offsets: Offsets) -> None:
         self._reports.reason, self._reports.refusal = "", None
         self.is_undecided = False
         self._producer.begin_transaction()
         for record in records:
-            self._produce(record)
+            if isinstance(record, Records):
+                self._produce_all(record)
+            else:
+                self._produce(record)
         while True:
             # Repeated in every round, because flush does not report a failed transaction and this call does.
             for group, positions in offsets:
@@ -215,6 +228,14 @@ class TransactionalProducer:
         """Abort the open transaction, if possible. Otherwise it blocks readers until the broker times it out."""
         with suppress(KafkaException):
             self._call(self._producer.abort_transaction)
+
+    def _produce_all(self, records: Records) -> None:
+        produce, topic = self._producer.produce, records.topic
+        for value, key in zip(records.values, records.keys or repeat(None), strict=False):
+            try:
+                produce(topic, value, key)
+            except BufferError:
+                self._produce(Record(topic, value, key))  # waits for room
 
     def _produce(self, record: Record) -> None:
         while True:

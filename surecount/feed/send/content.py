@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 import zlib
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from hashlib import blake2b
+from itertools import batched, repeat
 from typing import Any
 
 from surecount.cluster.kafka.line_records import BLANK
 
-_BATCH_BYTES = 1 << 20
+_BATCH_RECORDS = 128
 
 
 def digest_of(record: bytes) -> str:
@@ -20,9 +21,7 @@ def digest_of(record: bytes) -> str:
 
 def records_of(lines: Iterable[bytes | None]) -> Iterator[bytes]:
     """Yield the lines that are records, without the blanks around them."""
-    for line in lines:
-        if line and (record := line.strip(BLANK)):
-            yield record
+    return filter(None, map(bytes.strip, filter(None, lines), repeat(BLANK)))
 
 
 @dataclass(frozen=True)
@@ -39,15 +38,12 @@ class Content:
 
     def followed_by(self, lines: Iterable[bytes | None]) -> Content:
         """Return the content after further lines."""
-        content, batch, size = self, [], 0
-        for record in records_of(lines):
-            batch.append(record)
-            size += len(record)
-            if size >= _BATCH_BYTES:
-                content, batch, size = content._with(batch), [], 0
-        return content._with(batch)
+        content = self
+        for records in batched(records_of(lines), _BATCH_RECORDS, strict=False):
+            content = content._with(records)
+        return content
 
-    def _with(self, records: list[bytes]) -> Content:
+    def _with(self, records: Sequence[bytes]) -> Content:
         total = self.records + len(records)
         samples = [*self.samples]
         while (number := 1 << len(samples)) <= total:

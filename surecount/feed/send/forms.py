@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import io
 import json
 import re
 import shlex
@@ -11,13 +12,14 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
 from functools import partial
-from itertools import islice
+from itertools import batched, chain, filterfalse, islice
 from pathlib import PurePath
 from typing import TYPE_CHECKING, BinaryIO
 
 from surecount.errors import SurecountError
-from surecount.feed.send import documents, logs, table_layout, tables, unpack
+from surecount.feed.send import documents, logs, table_blocks, table_layout, unpack
 from surecount.feed.send.reading import SAMPLE_BYTES, Format, Reading, UnreadableError
+from surecount.feed.send.text_lines import TextLines, with_doubled_quotes
 
 if TYPE_CHECKING:
     from surecount.model.config import Pipeline
@@ -43,6 +45,8 @@ _ONLY_RETURNS = (
     "  → if its lines are records, replace each carriage return with a line feed; if not, give `--format lines`"
 )
 _JUDGED_LINES = 1_000
+_BATCH_BYTES = 256 << 10
+_CHECKED_LINES = 128
 _RARE_DELIMITERS = " :~^\x01\x1f"
 
 
@@ -66,8 +70,10 @@ class Expected:
 class Form:
     """The form of a file.
 
-    ``description`` is for people. ``convert`` reads the file from its start. If ``is_plain``, its lines are the file's
-    own bytes. Once a table is converted, ``tally`` has the number of its lines of each kind, and ``doubts`` name
+    ``description`` is for people. ``convert`` reads the file from its start, and yields one or many whole lines at a
+    time. If ``is_plain``, its lines are the file's own bytes.
+
+    Once a table is converted, ``tally`` has the number of its lines of each kind, and ``doubts`` name
     the lines that may be something else. ``warnings`` are about an option that was given. ``utc_column`` has times
     that the format defines as UTC, without an offset. ``assumes_utf8`` is for JSON Lines of no named encoding.
     """
@@ -87,7 +93,20 @@ class Form:
     def lines(self) -> Iterator[bytes]:
         """Yield a line for each record; blank lines are no records. Raises SurecountError for what cannot be read."""
         with naming(self.name):
-            yield from self.convert()
+            yield from chain.from_iterable(map(io.BytesIO, self.convert()))
+
+    def batches(self) -> Iterator[list[bytes]]:
+        """Yield the same lines in lists."""
+        lines: list[bytes] = []
+        size = 0
+        with naming(self.name):
+            for piece in self.convert():
+                lines += io.BytesIO(piece).readlines()
+                size += len(piece)
+                if size >= _BATCH_BYTES:
+                    yield lines
+                    lines, size = [], 0
+        yield lines
 
     def refuse_doubts(self) -> None:
         """Raise SurecountError, with exit code 1, if the lines that were converted have left a doubt."""
@@ -96,10 +115,14 @@ class Form:
             message, _, hint = last.partition("\n  → ")
             raise SurecountError("\n".join([*earlier, message]), hint, exit_code=1)
 
-    def checking_encoding(self, lines: Iterable[bytes | None]) -> Iterator[bytes | None]:
+    def checking_encoding(self, lines: Iterable[bytes | None]) -> Iterator[bytes]:
         """Yield all its lines. After the last one, raise SurecountError if they are not the UTF-8 that was assumed."""
+        batches = batched(filter(None, lines), _CHECKED_LINES, strict=False)
+        return chain.from_iterable(self._checking_batches(batches))
+
+    def _checking_batches(self, batches: Iterable[Sequence[bytes]]) -> Iterator[Sequence[bytes]]:
         with naming(self.name):
-            yield from _checking_utf8(lines) if self.assumes_utf8 else lines
+            yield from _checking_utf8(batches) if self.assumes_utf8 else batches
 
 
 @contextmanager
@@ -174,8 +197,15 @@ class _Detection:
     def _blocks(self) -> Iterator[bytes]:
         return unpack.blocks(self._file, self._compression)
 
-    def _texts(self) -> Iterator[str]:
-        return unpack.texts(self._blocks(), self._encoding)
+    def _text_blocks(self) -> Iterator[bytes]:
+        # Without compression, reading takes no longer than the file's size lets one expect.
+        return unpack.without_flood(self._blocks()) if self._compression else self._blocks()
+
+    def _texts(self, errors: str = "strict") -> Iterator[str]:
+        return unpack.texts(self._text_blocks(), self._encoding, errors)
+
+    def _as_csv(self, texts: Iterable[str]) -> Iterable[str]:
+        return with_doubled_quotes(texts) if self._reading.backslash_quotes else texts
 
     def form(self, stack: ExitStack) -> Form:
         """Return the form. ``stack`` gets what has to stay open while it is read."""
@@ -206,7 +236,9 @@ class _Detection:
         assumes_utf8 = self._encoding is None and self._reading.format != "lines" and not self._expected.has_decode
         if assumes_utf8:
             _check_utf8(self._head)
-        form = self._made("lines", ["lines"], lambda: unpack.lines(unpack.utf8(self._blocks(), self._encoding)))
+        form = self._made(
+            "lines", ["lines"], lambda: unpack.whole_lines(unpack.utf8(self._text_blocks(), self._encoding))
+        )
         form = replace(form, assumes_utf8=assumes_utf8)
         text = self._sample.strip()
         is_one_line = "\r" in text and "\n" not in self._sample
@@ -251,24 +283,43 @@ class _Detection:
         return len(objects) == 1 and bool(documents.record_arrays(objects, self._expected.field))
 
     def _whole_lines(self) -> list[str]:
-        lines = list(tables.split([self._sample]))
+        lines = list(TextLines([self._sample]))
         return lines if self._is_whole or len(lines) == 1 else lines[:-1]
 
     def _table(self, *, is_table: bool) -> Form | None:
         lines, tally = self._whole_lines(), Counter[str]()
         if directives := logs.recognized(lines, self._reading):
-            form = self._made("csv", [directives.description], lambda: logs.lines(self._texts(), self._reading, tally))
+            # A server writes the bytes of a request as they come.
+            texts = partial(self._texts, "backslashreplace")
+            form = self._made("csv", [directives.description], lambda: logs.lines(texts(), self._reading, tally))
             return replace(form, tally=tally, utc_column=None if directives.has_local_times else logs.JOINED_TIME)
         if not is_table and "\0" in self._sample[:1_000]:
             return None
-        layout = table_layout.find(lines, self._reading, self._suffix, is_table=is_table)
+        layout = self._layout([*self._as_csv(lines)], is_table=is_table)
         if layout is None:
             return None
         words = [f"CSV with {table_layout.DELIMITERS.get(layout.delimiter, repr(layout.delimiter))}"]
         words += [f"the header in line {layout.title + 1:,}"] if layout.title else []
         doubts: list[str] = []
-        form = self._made("csv", words, lambda: tables.lines(self._texts(), layout, self._reading, tally, doubts))
+        form = self._made(
+            "csv", words, lambda: table_blocks.lines(self._as_csv(self._texts()), layout, self._reading, tally, doubts)
+        )
         return replace(form, tally=tally, doubts=doubts, warnings=layout.warnings, delimiter=layout.delimiter)
+
+    def _layout(self, lines: list[str], *, is_table: bool) -> table_layout.Layout | None:
+        """Find the layout in the sample. Raises UnreadableError if the sample ends within the header."""
+        find = partial(table_layout.find, reading=self._reading, suffix=self._suffix, is_table=is_table)
+        *whole, begun = self._as_csv(TextLines([self._sample]))
+        if self._is_whole or self._reading.columns or len(begun) < SAMPLE_BYTES // 8:
+            return find(lines)
+        layout = find(whole) if whole else None
+        if layout is not None and len(layout.names) > 1:
+            return layout
+        if is_table or (not whole and _looks_like_names(begun) and self._suffix not in _LINES_SUFFIXES):
+            raise UnreadableError(
+                f"its header does not end within its first {SAMPLE_BYTES >> 20} MiB", "export fewer columns"
+            )
+        return None
 
     def _unknown(self) -> Form:
         # A first line that is longer than the sample tells nothing about the others.
@@ -285,30 +336,45 @@ class _Detection:
         raise UnreadableError(f"it is not JSON, CSV or Parquet; it begins with {self._sample.strip()[:60]!r}", hint)
 
 
+def _looks_like_names(line: str) -> bool:
+    return not table_layout.DELIMITERS.keys().isdisjoint(line[:1_000])
+
+
 def _check_utf8(head: bytes) -> None:
-    for _line in _checking_utf8(head.split(b"\n")):
+    for _lines in _checking_utf8([head.split(b"\n")]):
         pass
 
 
-def _checking_utf8(lines: Iterable[bytes | None]) -> Iterator[bytes]:
+def _checking_utf8(batches: Iterable[Sequence[bytes]]) -> Iterator[Sequence[bytes]]:
     """Yield JSON Lines, and then refuse them if most of their objects with letters beyond ASCII are not UTF-8.
 
     Other lines that are not UTF-8 are broken records, and become rejects.
     """
-    first_invalid, invalid, valid = 0, 0, 0
-    for number, line in enumerate((line for line in lines if line is not None), 1):
-        yield line
-        if line.isascii():
-            continue
-        text = line.decode(errors="replace")
-        if text.encode() == line:
-            valid += 1
-        elif _is_object(text.rstrip()):
-            first_invalid = first_invalid or number
-            invalid += 1
+    first_invalid, invalid, valid, before = 0, 0, 0, 0
+    for lines in batches:
+        yield lines
+        beyond_ascii = [*filterfalse(bytes.isascii, lines)]
+        if _is_utf8(b"\n".join(beyond_ascii)):
+            valid += len(beyond_ascii)
+        else:
+            for line in beyond_ascii:
+                if _is_utf8(line):
+                    valid += 1
+                elif _is_object(line.decode(errors="replace").rstrip()):
+                    first_invalid = first_invalid or before + lines.index(line) + 1
+                    invalid += 1
+        before += len(lines)
     if invalid > valid:
         hint = f"{unpack.OTHER_ENCODING}; with --encoding utf-8, such lines become rejects"
         raise UnreadableError(f"line {first_invalid:,} is not UTF-8", hint)
+
+
+def _is_utf8(text: bytes) -> bool:
+    try:
+        text.decode()
+    except UnicodeDecodeError:
+        return False
+    return True
 
 
 def _splits_evenly(lines: list[str], reading: Reading) -> bool:
@@ -321,7 +387,7 @@ def _splits_evenly(lines: list[str], reading: Reading) -> bool:
     if layout is None or len(layout.names) < 2:
         return False
     try:
-        has_rows = any([*map(bytes.strip, tables.lines(lines, layout, reading))])
+        has_rows = any([*map(bytes.strip, table_blocks.lines(lines, layout, reading))])
     except UnreadableError:
         return layout.short_rows.has_marker
     return has_rows

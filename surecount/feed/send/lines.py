@@ -5,17 +5,18 @@ Memory is bounded, also for long lines and slow inputs.
 
 from __future__ import annotations
 
+import io
 import json
 import os
 import select
 import stat
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import asdict, dataclass, field, replace
 from functools import cached_property
 from hashlib import blake2b
-from itertools import chain, islice
+from itertools import chain, islice, repeat, takewhile
 from pathlib import Path
 
 from surecount._util import clock
@@ -112,20 +113,30 @@ class Position:
 
 @dataclass
 class Chunk:
-    """Whole lines of an input from ``start`` on, and their records as (key, value).
+    """Whole lines of an input from ``start`` on, and the ``values`` and ``keys`` of their records.
 
-    ``size`` is in bytes. ``too_large`` is the part read so far of a next line that is too large to send; such a chunk
-    is the last one. With ``misfit``, that line is whole, but does not fit the pipeline's schema.
+    ``keys`` is empty if no field has the key. ``size`` is in bytes. ``unsent`` are the lines that were read beyond the
+    chunk, which is then the last one: the first of them is too large to send, and may be a piece of a line. With
+    ``misfit``, that line is whole, but does not fit the pipeline's schema.
     """
 
     start: Position
     lines: list[bytes] = field(default_factory=list)
-    records: list[tuple[bytes | None, bytes]] = field(default_factory=list)
+    values: list[bytes] = field(default_factory=list)
+    keys: list[bytes | None] = field(default_factory=list)
     size: int = 0
-    blank: int = 0
-    without_key: int = 0
-    too_large: bytes = b""
+    unsent: list[bytes] = field(default_factory=list)
     misfit: str = ""
+
+    @property
+    def blank(self) -> int:
+        """The number of lines that are no records."""
+        return len(self.lines) - len(self.values)
+
+    @property
+    def without_key(self) -> int:
+        """The number of records that lack the key's field."""
+        return self.keys.count(None)
 
     @cached_property
     def end(self) -> Position:
@@ -171,23 +182,11 @@ class Input:
         return taken
 
     def lines(self, longest: int) -> Iterator[bytes | None]:
-        """Yield each line with its line end, or None when no data came for a moment.
+        """Yield each line with its line end, and None after the lines that have arrived together.
 
         A line of more than ``longest`` bytes is yielded in pieces, to bound memory.
         """
-        begun = b""
-        for block in self.blocks():
-            if block is None:
-                yield None
-                continue
-            *whole, begun = (begun + block).split(b"\n")
-            for line in whole:
-                yield line + b"\n"
-            if len(begun) > longest:
-                yield begun
-                begun = b""
-        if begun:
-            yield begun
+        return _with_pauses(batches_of(self.blocks(), longest))
 
     def blocks(self) -> Iterator[bytes | None]:
         """Yield the bytes that are left, or None when no data came for a moment."""
@@ -263,8 +262,8 @@ class Converted:
     ``size`` is that of all lines, in bytes.
     """
 
-    def __init__(self, name: str, lines: Iterator[bytes], size: int) -> None:
-        self.name, self._lines, self.size = name, lines, size
+    def __init__(self, name: str, batches: Iterator[list[bytes]], size: int) -> None:
+        self.name, self._lines, self.size = name, _with_pauses(batches), size
 
     def lines(self, _longest: int) -> Iterator[bytes | None]:
         """Yield the lines that are left. The conversion bounds their length."""
@@ -273,7 +272,7 @@ class Converted:
     def skip_to(self, known: Position, _starts_at: int) -> Position:
         """Convert the lines before a committed position again. Raise SurecountError unless they end there."""
         at = Position(converted_from=known.converted_from, content=None)
-        for line in islice(self._lines, known.line):
+        for line in islice(filter(None, self._lines), known.line):
             at = at.after([line])
         head = Head.of((at.head.data or b"")[: known.head.size])
         if (at.byte, at.line, head.digest) != (known.byte, known.line, known.head.digest):
@@ -283,6 +282,26 @@ class Converted:
                 "resume with the input that was sent and the same options, or choose another --id",
             )
         return replace(known, head=at.head)
+
+
+def batches_of(blocks: Iterable[bytes | None], longest: int) -> Iterator[list[bytes]]:
+    """Yield the lines that end in each block. Those of more than ``longest`` bytes come in pieces."""
+    begun = b""
+    for block in blocks:
+        if block is None:
+            yield []
+            continue
+        lines = io.BytesIO(begun + block).readlines()
+        begun = b""
+        if not lines[-1].endswith(b"\n") and len(lines[-1]) <= longest:
+            begun = lines.pop()
+        yield lines
+    if begun:
+        yield [begun]
+
+
+def _with_pauses(batches: Iterable[list[bytes]]) -> Iterator[bytes | None]:
+    return chain.from_iterable([*lines, None] for lines in batches)
 
 
 def lines_after(name: str, lines: Iterator[bytes | None], known: Position) -> Iterator[bytes | None]:
@@ -343,37 +362,65 @@ def chunks(
     """Group lines into chunks that are full or about a second old, until the input ends or ``stopped()`` is true.
 
     ``key`` is the path of the JSON field with the record's key. A record of more than ``largest`` bytes ends the last
-    chunk, and so does one that ``encode`` refuses.
+    chunk, and so does one that ``encode`` refuses. The time and the size are checked at each None among the lines.
     """
     chunk = Chunk(start)
     due = 0.0
-    for line in lines:
-        if line is not None:
-            value = value_of(line)
-            found = key_of(value, key) if key else None
-            is_blank = not value.strip(BLANK)
-            try:
-                value = value if encode is None or is_blank or len(value) > largest else encode(value)
-            except MisfitError as error:
-                chunk.misfit = error.message
-            # Before the check for blank lines, since this may be a piece of a line.
-            if chunk.misfit or len(value) + len(found or b"") > largest:
-                chunk.too_large = line
-                yield chunk
-                return
-            if not is_blank:
-                chunk.records.append((found, value))
-                chunk.without_key += key is not None and found is None
-            else:
-                chunk.blank += 1
+    for first in lines:
+        if first is not None:
             if not chunk.lines:
                 due = clock.monotonic() + _CHUNK_S
-            chunk.lines.append(line)
-            chunk.size += len(line)
-        if chunk.lines and (chunk.is_full or stopped() or clock.monotonic() >= due):
+            room = _CHUNK_LINES - len(chunk.lines) - 1
+            arrived = [first, *filter(None, takewhile(bool, islice(lines, room)))]
+            if key is None and encode is None and max(map(len, arrived)) <= largest:
+                _add_as_they_are(chunk, arrived)
+            else:
+                _add_one_by_one(chunk, arrived, key, largest, encode)
+            if chunk.unsent:
+                yield chunk
+                return
+        is_stopped = stopped()
+        if chunk.lines and (chunk.is_full or is_stopped or clock.monotonic() >= due):
             yield chunk
             chunk = Chunk(chunk.end)
-        if stopped():
+            is_stopped = stopped()
+        if is_stopped:
             return
     if chunk.lines:
         yield chunk
+
+
+def _add_as_they_are(chunk: Chunk, lines: list[bytes]) -> None:
+    """Add lines that need no key, no encoding and no check of their size."""
+    values = [*map(bytes.removesuffix, lines, repeat(b"\n"))]
+    if any(map(bytes.isspace, lines)):
+        values = [value for value in values if value.strip(BLANK)]
+    chunk.values += map(bytes.removesuffix, values, repeat(b"\r"))
+    if lines[-1].endswith(b"\r") and lines[-1].strip(BLANK):
+        chunk.values[-1] = lines[-1]  # at the end of the input, it is no line end
+    chunk.lines += lines
+    chunk.size += sum(map(len, lines))
+
+
+def _add_one_by_one(
+    chunk: Chunk, lines: list[bytes], key: tuple[str, ...] | None, largest: int, encode: Callable[[bytes], bytes] | None
+) -> None:
+    """Add lines, up to the first one that cannot be sent."""
+    for at, line in enumerate(lines):
+        value = value_of(line)
+        found = key_of(value, key) if key else None
+        is_blank = not value.strip(BLANK)
+        try:
+            value = value if encode is None or is_blank or len(value) > largest else encode(value)
+        except MisfitError as error:
+            chunk.misfit = error.message
+        # Before the check for blank lines, since this may be a piece of a line.
+        if chunk.misfit or len(value) + len(found or b"") > largest:
+            chunk.unsent = lines[at:]
+            return
+        if not is_blank:
+            chunk.values.append(value)
+            if key is not None:
+                chunk.keys.append(found)
+        chunk.lines.append(line)
+        chunk.size += len(line)

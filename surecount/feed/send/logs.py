@@ -17,6 +17,7 @@ import orjson
 from surecount._util.wording import plural
 from surecount.feed.send import tables
 from surecount.feed.send.reading import LineNumbers, Reading, UnreadableError, repeated
+from surecount.feed.send.text_lines import TextLines
 
 _TRIED_LINES = 200
 _W3C_FIELDS = re.compile(r"(?i)#\s*fields:(.*)")
@@ -74,8 +75,20 @@ class Directives:
                 return replace(self, empty=empty)
         return self
 
-    def cells(self, row: str) -> list[str]:
-        """Split a row. W3C has tabs or blanks between cells, and a text with blanks may be in quotes."""
+    def cells(self, row: str, *, has_quotes: bool = False) -> list[str]:
+        """Split a row. W3C has tabs or blanks between cells, and a text with blanks may be in quotes.
+
+        IIS writes the quotes and tabs of a request as they come. So a row with just the right number of blanks is split
+        at these, unless the log ``has_quotes`` around texts with blanks.
+        """
+        cells = self._by_the_standard(row)
+        if len(cells) == len(self.names) or self.is_zeek or has_quotes:
+            return cells
+        between_blanks = row.strip(" ").split(" ")
+        is_whole = len(between_blanks) == len(self.names) and "\t" not in between_blanks[0]
+        return between_blanks if is_whole else cells
+
+    def _by_the_standard(self, row: str) -> list[str]:
         if self.is_zeek:
             return row.split(self.separator)
         if "\t" in row:
@@ -136,8 +149,8 @@ def lines(texts: Iterable[str], reading: Reading, tally: Counter[str]) -> Iterat
     tally.clear()
     tally.update(record=0, header=0, title=0, blank=0)
     skipped, special = LineNumbers(reading.skip_lines), tables.SpecialColumns(reading)
-    directives = Directives()
-    for number, written in enumerate(tables.split(texts), start=1):
+    directives, has_quotes = Directives(), False
+    for number, written in enumerate(TextLines(texts), start=1):
         line = written.strip(_PADDING)
         kind = "skipped" if number in skipped else _kind(line)
         tally[kind] += 1
@@ -148,7 +161,9 @@ def lines(texts: Iterable[str], reading: Reading, tally: Counter[str]) -> Iterat
         if kind != "record":
             yield b"\n"
             continue
-        row = as_read = _row(number, line, directives, reading)
+        cells = directives.cells(line, has_quotes=has_quotes)
+        has_quotes = has_quotes or ('"' in line and any(" " in cell for cell in cells))
+        row = as_read = _row(number, line, cells, directives, reading)
         if reading.decimal_comma:
             row = {name: tables.with_point(cell) for name, cell in row.items()}
         yield orjson.dumps(special.added(row, as_read, number), option=orjson.OPT_APPEND_NEWLINE)
@@ -162,9 +177,9 @@ def _kind(line: str) -> str:
     return "record" if line.strip() else "blank"
 
 
-def _row(number: int, line: str, directives: Directives, reading: Reading) -> dict[str, str | None]:
+def _row(number: int, line: str, cells: list[str], directives: Directives, reading: Reading) -> dict[str, str | None]:
     """A log has a cell for each name. So a short row is damaged, and its last number may be cut off."""
-    names, cells = directives.names, directives.cells(line)
+    names = directives.names
     if len(cells) != len(names):
         raise UnreadableError(
             f"line {number:,} has {plural(len(cells), 'cells')}, but the log names "

@@ -1,4 +1,4 @@
-"""Convert the rows of a Parquet file to JSON objects, a batch at a time. Numbers keep their exact values."""
+"""Convert the rows of a Parquet file to JSON objects, by columns. Numbers keep their exact values."""
 
 from __future__ import annotations
 
@@ -7,70 +7,198 @@ import math
 from collections.abc import Iterator
 from decimal import Decimal
 from functools import partial
-from itertools import islice
+from itertools import chain, islice, repeat
 from typing import Any, BinaryIO
 
+import numpy as np
 import orjson
 import pyarrow as pa
 import pyarrow.compute as pc
 import pyarrow.parquet as pq
 
 from surecount._util.wording import plural
+from surecount.feed.send import json_columns
+from surecount.feed.send.json_columns import JsonColumn
 from surecount.feed.send.reading import LONGEST, UnreadableError, repeated, too_long
 
-_BATCH_ROWS = 2_048
+_BATCH_ROWS = 8_192
 _PREFIXED_ROWS = 32
 """Where values share their beginnings, the size in the file says nothing about theirs."""
-_BATCH_BYTES = 4 << 20
+_PROBED_ROWS = 256
+_BATCH_BYTES = 2 << 20
+_WORST_BATCH_BYTES = 32 << 20
+"""What a batch may take if each value is the longest of its dictionary."""
+_WORST_LISTS_BYTES = 256 << 20
+_WORST_LISTS_FACTOR = 16
+_PIECE_BYTES = 1 << 20
 _BUFFER_BYTES = 64 << 10
+_YEARS_OF_NANOSECONDS = range(1678, 2262)
 
 
 def lines(file: BinaryIO) -> Iterator[bytes]:
-    """Yield each row as a line of JSON. Raises UnreadableError if the file is damaged."""
+    """Yield the rows as lines of JSON, one or many at a time. Raises UnreadableError if the file is damaged."""
     try:
         metadata, count = pq.ParquetFile(file).metadata, 0
         for number in range(metadata.num_row_groups):
-            for row in _rows(file, metadata, number):
-                count += 1
-                if len(line := orjson.dumps(row, option=orjson.OPT_APPEND_NEWLINE)) > LONGEST:
-                    raise too_long(f"row {count:,}")
-                yield line
+            for rows in _RowGroup(file, metadata, number).lines():
+                sizes = json_columns.numbers_of(pc.binary_length(rows), np.int32)
+                if sizes.max(initial=0) > LONGEST:
+                    raise too_long(f"row {count + int(sizes.argmax()) + 1:,}")
+                count += len(rows)
+                step = max(1, _PIECE_BYTES * len(rows) // int(sizes.sum() + 1))
+                for start in range(0, len(rows), step):
+                    yield bytes(json_columns.bytes_of(rows[start : start + step]))
         if count != (stated := sum(metadata.row_group(at).num_rows for at in range(metadata.num_row_groups))):
             raise OSError(f"it has {plural(count, 'rows')}, and says that it has {stated:,}")
     except (pa.ArrowException, OSError, UnicodeError, orjson.JSONEncodeError) as error:
         raise UnreadableError(f"it cannot be read as Parquet: {error}", "copy or export the file again") from error
 
 
-def _rows(file: BinaryIO, metadata: Any, number: int) -> Iterator[dict[str, Any]]:
-    """The rows of a row group. A repeated value is in memory once."""
-    group = metadata.row_group(number)
-    chunks = [*map(group.column, range(group.num_columns))]
-    # In JSON, a value has two bytes at least.
-    widths = (max(2, metadata.schema.column(at).length) for at in range(len(chunks)))
-    size = sum(
-        max(one.total_uncompressed_size, one.num_values * width) for one, width in zip(chunks, widths, strict=True)
+class _RowGroup:
+    """A row group, in batches that are small enough for the longest of its repeated values."""
+
+    def __init__(self, file: BinaryIO, metadata: Any, number: int) -> None:
+        group = metadata.row_group(number)
+        self._number, self._schema, self._rows = number, metadata.schema, group.num_rows
+        self._chunks = [*map(group.column, range(group.num_columns))]
+        self._opened = partial(
+            pq.ParquetFile, file, metadata=metadata, buffer_size=_BUFFER_BYTES, page_checksum_verification=True
+        )
+
+    def lines(self) -> Iterator[pa.StringArray]:
+        """Yield the lines of one or many rows at a time."""
+        batch_rows = self._rows_by_stored_size()
+        worst_bytes = self._worst_bytes(batch_rows)
+        # One row may have all the values of a list. Other columns are read without their dictionary: with it, Arrow
+        # copies all distinct values so far into each batch.
+        coded = [at for at, size in worst_bytes.items() if self._has_huge_lists(at, size)]
+        worst = sum(size for at, size in worst_bytes.items() if at not in coded)
+        batch_rows = max(1, min(batch_rows, _WORST_BATCH_BYTES * self._rows // (worst + 1)))
+        read = partial(self._batches, batch_rows, coded)
+
+        int96 = [at for at, one in enumerate(self._chunks) if one.physical_type == "INT96"]
+        is_flat = not any("." in self._chunks[at].path_in_schema for at in int96)
+        wide_batches = read("us", int96 if is_flat else None) if int96 else repeat(None)
+        for batch, wide in zip(read("ns"), wide_batches, strict=False):
+            if not coded and batch.num_columns and (wide is None or (is_flat and _fit_nanoseconds(wide))):
+                yield _json_objects(batch.schema.names, batch.columns, "\n")
+                continue
+            rows = _objects(batch.schema.names, batch.columns)
+            if wide is not None:
+                rows = [*map(_unwrapped, rows, _objects(wide.schema.names, wide.columns))]
+            yield from _dumped(rows)
+
+    def _rows_by_stored_size(self) -> int:
+        # In JSON, a value has two bytes at least.
+        size = sum(
+            max(one.total_uncompressed_size, one.num_values * max(2, self._schema.column(at).length))
+            for at, one in enumerate(self._chunks)
+        )
+        if size > LONGEST * max(1, self._rows):
+            raise too_long(f"a row of row group {self._number + 1:,}")
+        most = _PREFIXED_ROWS if any("DELTA_BYTE_ARRAY" in one.encodings for one in self._chunks) else _BATCH_ROWS
+        return max(1, min(most, _BATCH_BYTES * self._rows // (size + 1)))
+
+    def _worst_bytes(self, batch_rows: int) -> dict[int, int]:
+        """The size of each column that has a dictionary of texts, if all its values were the longest one."""
+        sizes = {}
+        for at, one in enumerate(self._chunks):
+            encodings = str(one.encodings)
+            if one.physical_type != "BYTE_ARRAY" or "DICTIONARY" not in encodings or "DELTA" in encodings:
+                continue
+            # The first value brings the dictionary, and empty lists may come before it.
+            batches = self._batches(min(batch_rows, _PROBED_ROWS), [at], "ns", [at])
+            longest = (_longest_in_dictionary(batch.column(0)) for batch in batches)
+            sizes[at] = one.num_values * next((size for size in longest if size is not None), 0)
+        return sizes
+
+    def _has_huge_lists(self, at: int, worst_bytes: int) -> bool:
+        allowed = max(_WORST_LISTS_BYTES, _WORST_LISTS_FACTOR * self._chunks[at].total_uncompressed_size)
+        return bool(self._schema.column(at).max_repetition_level) and worst_bytes > allowed
+
+    def _batches(
+        self, rows: int, coded: list[int], unit: str, columns: list[int] | None = None
+    ) -> Iterator[pa.RecordBatch]:
+        parquet = self._opened(read_dictionary=coded, coerce_int96_timestamp_unit=unit)
+        yield from parquet.reader.iter_batches(rows, [self._number], columns, use_threads=False)
+
+
+def _longest_in_dictionary(column: pa.Array) -> int | None:
+    """The size of the longest value in the dictionary of a column with one leaf; None if it has no value yet."""
+    kind = column.type
+    if isinstance(kind, pa.BaseExtensionType):
+        return _longest_in_dictionary(column.storage)
+    if pa.types.is_dictionary(kind):
+        longest: int | None = pc.max(pc.binary_length(column.dictionary)).as_py()
+        return longest
+    if pa.types.is_struct(kind):
+        return _longest_in_dictionary(column.field(0))
+    return _longest_in_dictionary(column.values) if pa.types.is_nested(kind) else 0
+
+
+def _fit_nanoseconds(times: pa.RecordBatch) -> bool:
+    years = (pc.min_max(pc.year(column)).as_py().values() for column in times.columns)
+    return all(year is None or year in _YEARS_OF_NANOSECONDS for year in chain.from_iterable(years))
+
+
+def _dumped(rows: list[dict[str, Any]]) -> Iterator[pa.StringArray]:
+    """The lines of rows that may be far longer than they are in memory, a few at a time."""
+    lines, size = [], 0
+    for row in rows:
+        lines.append(orjson.dumps(row, option=orjson.OPT_APPEND_NEWLINE))
+        size += len(lines[-1])
+        if size > _PIECE_BYTES:
+            yield json_columns.strings(lines)
+            lines, size = [], 0
+    yield json_columns.strings(lines)
+
+
+def _json_objects(names: list[str], columns: list[pa.Array], end: str = "") -> pa.StringArray:
+    _check_names(names)
+    return json_columns.objects(dict(zip(names, map(_json, columns), strict=True)), end)
+
+
+def _json(column: pa.Array) -> JsonColumn:
+    """What orjson makes of :func:`_values`. Arrow does the work for the common types."""
+    kind, types = column.type, pa.types
+    if types.is_dictionary(kind):
+        return _json(column.dictionary_decode())
+    if types.is_string(kind) or types.is_large_string(kind):
+        column.validate(full=True)
+        return json_columns.of_strings(column.cast(pa.string()))
+    if types.is_integer(kind) or types.is_boolean(kind):
+        return JsonColumn(column.cast(pa.string()))
+    if types.is_timestamp(kind):
+        return JsonColumn(_times(column), '"')
+    if types.is_date(kind):
+        return JsonColumn(column.cast(pa.string()), '"')
+    if types.is_struct(kind) and kind.num_fields:
+        return JsonColumn(_where_valid(column, _json_objects([member.name for member in kind], column.flatten())))
+    if types.is_float64(kind) and not pc.is_finite(column).false_count:
+        # Arrow would write 1.0 as 1.
+        numbers = json_columns.numbers_of(column, np.float64)
+        listed = json_columns.strings([orjson.dumps(numbers, option=orjson.OPT_SERIALIZE_NUMPY)[1:-1]])
+        return JsonColumn(_where_valid(column, pc.split_pattern(listed, ",").values))
+    if types.is_decimal(kind) and b"E" not in bytes(json_columns.bytes_of(texts := column.cast(pa.string()))):
+        return JsonColumn(texts)
+    return JsonColumn(json_columns.strings([*map(orjson.dumps, _values(column))]))
+
+
+def _where_valid(column: pa.Array, texts: pa.StringArray) -> pa.StringArray:
+    return pc.if_else(column.is_valid(), texts, json_columns.text(None)) if column.null_count else texts
+
+
+def _times(column: pa.TimestampArray) -> pa.StringArray:
+    # Without its zone, a column shows UTC.
+    texts = pc.replace_substring(column.cast(pa.timestamp(column.type.unit)).cast(pa.string()), " ", "T")
+    return (
+        pc.binary_join_element_wise(texts, json_columns.text(""), json_columns.text("Z")) if column.type.tz else texts
     )
-    if size > LONGEST * max(1, group.num_rows):
-        raise too_long(f"a row of row group {number + 1:,}")
-    most = _PREFIXED_ROWS if any("DELTA_BYTE_ARRAY" in one.encodings for one in chunks) else _BATCH_ROWS
-    batch_rows = max(1, min(most, _BATCH_BYTES * group.num_rows // (size + 1)))
-    coded = [
-        at for at, one in enumerate(chunks) if "DICTIONARY" in str(one.encodings) and "DELTA" not in str(one.encodings)
-    ]
-    opened = partial(
-        pq.ParquetFile, file, metadata=metadata, buffer_size=_BUFFER_BYTES, read_dictionary=coded,
-        page_checksum_verification=True,
-    )  # fmt: skip
 
-    def read(unit: str, columns: list[int] | None = None) -> Iterator[dict[str, Any]]:
-        parquet = opened(coerce_int96_timestamp_unit=unit)
-        for batch in parquet.reader.iter_batches(batch_rows, [number], columns, use_threads=False):
-            yield from _objects(batch.schema.names, batch.columns)
 
-    if not (int96 := [at for at, one in enumerate(chunks) if one.physical_type == "INT96"]):
-        return read("ns")
-    is_flat = not any("." in chunks[at].path_in_schema for at in int96)
-    return map(_unwrapped, read("ns"), read("us", int96 if is_flat else None))
+def _check_names(names: list[str]) -> None:
+    if twice := repeated(names):
+        raise UnreadableError(f"two columns are named {twice!r}", "give each column its own name")
 
 
 def _unwrapped(fine: Any, wide: Any) -> Any:
@@ -83,8 +211,7 @@ def _unwrapped(fine: Any, wide: Any) -> Any:
 
 
 def _objects(names: list[str], columns: list[pa.Array]) -> list[dict[str, Any]]:
-    if twice := repeated(names):
-        raise UnreadableError(f"two columns are named {twice!r}", "give each column its own name")
+    _check_names(names)
     return [dict(zip(names, row, strict=True)) for row in zip(*map(_values, columns), strict=True)]
 
 
@@ -109,10 +236,8 @@ def _values(column: pa.Array) -> list[Any]:
             raise too_long("a list")
         return lists
     if types.is_timestamp(kind):
-        # Without its zone, a column shows UTC.
-        texts = column.cast(pa.timestamp(kind.unit)).cast(pa.string()).to_pylist()
-        return [text and text.replace(" ", "T") + ("Z" if kind.tz else "") for text in texts]
-    if types.is_duration(kind):
+        column = _times(column)
+    elif types.is_duration(kind):
         column = column.cast(pa.int64())
     elif types.is_temporal(kind):
         column = column.cast(pa.string())

@@ -36,6 +36,10 @@ class LineNumbers:
     def __contains__(self, number: object) -> bool:
         return any(number in lines for lines in self._ranges)
 
+    def has_any(self, first: int, last: int) -> bool:
+        """Whether it names a line from ``first`` to ``last``."""
+        return any(lines.start <= last and first < lines.stop for lines in self._ranges)
+
 
 @dataclass(frozen=True)
 class Reading:
@@ -64,6 +68,8 @@ class Reading:
     trim: bool = False
     first_date: str | None = None
     """A column whose cells may have two dates, of which the first counts."""
+    backslash_quotes: bool = False
+    """Whether a table has a backslash before each quote and backslash within quotes, as Spark writes it."""
 
     def __post_init__(self) -> None:
         for text in (self.skip_lines, self.keep_lines):
@@ -115,7 +121,7 @@ class Reading:
         ]  # fmt: skip
         text = "".join(f" {option} {shlex.quote(value)}" for option, value in named if value)
         text += " --decimal-comma" * self.decimal_comma + " --short-rows" * self.short_rows
-        return text + " --trim" * self.trim
+        return text + " --trim" * self.trim + " --backslash-quotes" * self.backslash_quotes
 
 
 class UnreadableError(SurecountError):

@@ -25,7 +25,7 @@ from surecount.cluster.kafka.positioned_producer import (
 )
 from surecount.cluster.kafka.refusals import NoBrokerError
 from surecount.cluster.kafka.settings import Topic
-from surecount.cluster.kafka.transactional_producer import Record
+from surecount.cluster.kafka.transactional_producer import Record, Records
 from surecount.errors import SurecountError
 from surecount.feed.encoders.encoder import Encoder, Writing, encoder_of
 from surecount.feed.send import recognition
@@ -103,7 +103,7 @@ class Summary:
 
     def add(self, chunk: Chunk) -> None:
         """Add a committed chunk."""
-        self.records += len(chunk.records)
+        self.records += len(chunk.values)
         self.bytes += chunk.size
         self.blank += chunk.blank
         self.without_key += chunk.without_key
@@ -199,7 +199,7 @@ def send(
             raise _nothing_sent(error, raw, options, run_id) from error
 
         def commit(chunk: Chunk) -> None:
-            records = [Record(topic.name, value, key) for key, value in chunk.records]
+            records: list[Record | Records] = [Records(topic.name, chunk.values, chunk.keys)]
             records += files.notes(run_id, chunk.end)
             producer.send(records, OffsetAndMetadata(chunk.end.byte, chunk.end.metadata))
 
@@ -270,20 +270,20 @@ def _send_all(
         why = _why(ended, options)
         if ended.undecided:
             why += f"\nKafka has not confirmed whether the next {plural(len(chunk.lines), 'lines were')} committed, too"
-        return _Unsent(why, chunk.start, chain(chunk.lines, [chunk.too_large], lines), ended.gave_up)
+        return _Unsent(why, chunk.start, chain(chunk.lines, chunk.unsent, lines), ended.gave_up)
     except SurecountError as error:
         if not isinstance(source, Converted):
             raise
         hint = "if the file changed while it was sent, run the same command with --resume"
         raise SurecountError(f"{error.message}\nthe records before it may be sent", hint, exit_code=1) from error
-    if chunk.too_large:
+    if chunk.unsent:
         end = chunk.end
         why = (
             f"line {end.line + 1:,}, at byte {end.byte:,}, makes a record of more than {largest:,} bytes: "
             f"too large for {topic.name} (max.message.bytes={topic.max_message_bytes})"
         )
         why = f"line {end.line + 1:,} does not fit the schema: {chunk.misfit}" if chunk.misfit else why
-        return _Unsent(why, end, chain([chunk.too_large], lines))
+        return _Unsent(why, end, chain(chunk.unsent, lines))
     return None
 
 

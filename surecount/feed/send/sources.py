@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass
+from itertools import chain
 
 from surecount.feed.send.content import Content
+from surecount.feed.send.converted_copy import ConvertedCopy
 from surecount.feed.send.forms import Expected, Form, are_plain_lines, copied, detected, naming
 from surecount.feed.send.lines import Converted, Input
 from surecount.feed.send.reading import LONGEST, SAMPLE_BYTES, Reading
@@ -35,7 +37,7 @@ class Source:
     """About what an option makes of a table."""
     content: Content | None = None
     """All its records. None for lines that are sent as they arrive, which can be read only once."""
-    convert: Callable[[], Iterator[bytes]] | None = None
+    convert: Callable[[], Iterator[list[bytes]]] | None = None
 
     def from_start(self) -> Input | Converted:
         """Return the input for another pass. One without ``content`` continues where it is."""
@@ -81,19 +83,12 @@ def checked(raw: Input, reading: Reading, expected: Expected, on_step: OnStep = 
             return
         if (file.size or 0) > _LARGE_BYTES:
             on_step(f"checking that all of {raw.name} can be read as {form.description}")
-        size = 0
-
-        def measured() -> Iterator[bytes]:
-            nonlocal size
-            for line in form.lines():
-                size += len(line)
-                yield line
-
-        content = Content().followed_by(form.checking_encoding(measured()))
-        form.refuse_doubts()
-        tally = None if form.tally is None else {**form.tally}
-        converted = Converted(raw.name, form.lines(), size)
-        yield Source(converted, form.format, form.description, tally, _warnings(form), content, form.lines)
+        with closing(ConvertedCopy(form.batches)) as copy:
+            content = Content().followed_by(form.checking_encoding(chain.from_iterable(copy.first_pass())))
+            form.refuse_doubts()
+            tally = None if form.tally is None else {**form.tally}
+            converted = Converted(raw.name, copy.batches(), copy.size)
+            yield Source(converted, form.format, form.description, tally, _warnings(form), content, copy.batches)
 
 
 def _warnings(form: Form) -> tuple[str, ...]:

@@ -107,6 +107,25 @@ class _Row:
         return self.width <= columns <= len(self.cells)
 
 
+@dataclass(frozen=True)
+class _Fit:
+    """The first ``rows`` as one delimiter splits them, and whether each of those below its header fits."""
+
+    layout: Layout
+    rows: list[_Row]
+    fitting: list[bool]
+
+    @property
+    def share(self) -> float:
+        return sum(self.fitting) / len(self.fitting) if self.fitting else 0.0
+
+    def has_row_at(self, line: int) -> bool:
+        """Whether a later line, counted from 0, is among the rows of this table. It may be a faulty one."""
+        if line < max(self.layout.skipped, 1) or (self.fitting and self.share <= 0.5):
+            return False
+        return all(len(row.cells) > 1 for row in self.rows if row.start == line)
+
+
 def names_of(cells: Sequence[str]) -> tuple[str, ...]:
     """The names that a header gives its columns. A joined file may have a byte order mark before it."""
     row = _Row(0, 0, [(cell[1:].strip('"') if cell.startswith("\ufeff") else cell).strip() for cell in cells])
@@ -151,14 +170,11 @@ def find(lines: Sequence[str], reading: Reading, suffix: str, *, is_table: bool)
         if reading.header_line and found:
             named = replace(_below(layout, found[0]), names=_all_names(found[0].cells))
         if named is not None and len(named.names) > 1:
-            below = [*_fitting(named, found, reading)]
-            fits.append((sum(below) / len(below) if below else 0.0, named))
-    best = max((share for share, _ in fits), default=0.0)
-    chosen = [layout for share, layout in fits if share == best]
-    if best:
-        # A delimiter that occurs only within cells takes a row for its header, and the real header for a title.
-        highest = min(layout.title for layout in chosen)
-        chosen = [layout for layout in chosen if layout.title == highest]
+            fits.append(_Fit(named, found, [*_fitting(named, found, reading)]))
+    # The header decides. A delimiter that occurs only within cells takes a row for its header.
+    fits = [fit for fit in fits if not any(other.has_row_at(fit.layout.title) for other in fits)]
+    best = max((fit.share for fit in fits), default=0.0)
+    chosen = [fit.layout for fit in fits if fit.share == best]
     if chosen and (best > 0.5 or (is_table and (len(chosen) == 1 or not best))):
         tabs = [layout for layout in chosen if layout.delimiter == "\t" and suffix in (".tsv", ".tab")]
         if len(chosen) > 1 and best and not tabs:

@@ -1,22 +1,22 @@
-"""Convert the rows of a CSV or TSV file to JSON objects of strings."""
+"""Convert the rows of a CSV or TSV file to JSON objects of strings, one by one, and check each."""
 
 from __future__ import annotations
 
 import csv
-import io
 import re
 from collections import Counter, deque
 from collections.abc import Container, Iterable, Iterator, Sequence
 from dataclasses import replace
-from itertools import islice, zip_longest
+from itertools import zip_longest
 from typing import NamedTuple
 
 import orjson
 
 from surecount._util.wording import plural
 from surecount.feed.send import formatted_numbers
-from surecount.feed.send.reading import LONGEST, LineNumbers, Reading, UnreadableError, repeated, too_long
+from surecount.feed.send.reading import LONGEST, LineNumbers, Reading, UnreadableError, repeated
 from surecount.feed.send.table_layout import BARE_NULLS, DELIMITERS, Layout, are_alike, names_of
+from surecount.feed.send.text_lines import TextLines
 from surecount.feed.send.totals import TotalsCheck
 
 # Digits with three dots and no comma may be an IP address.
@@ -38,84 +38,91 @@ _Cells = dict[str, str | None]
 _TO_POINT = str.maketrans(",", ".", ". \xa0\u202f")
 
 
-def split(texts: Iterable[str]) -> Iterator[str]:
-    """Split blocks of text into lines, each with its LF, CRLF or CR. Raises UnreadableError if one is too long."""
-    begun, count = "", 0
-    for text in texts:
-        if "\n" in text or "\r" in text:
-            *whole, begun = io.StringIO(begun + text, newline="").readlines()
-            count += len(whole)
-            yield from whole
-        else:
-            begun += text
-        if len(begun) > LONGEST:
-            raise too_long(f"line {count + 1:,}")
-    yield from io.StringIO(begun, newline="")
+class Table:
+    """The rows of one table, in their order. ``layout`` has the names of the last header.
 
-
-def lines(
-    texts: Iterable[str],
-    layout: Layout,
-    reading: Reading,
-    tally: Counter[str] | None = None,
-    listed_doubts: list[str] | None = None,
-) -> Iterator[bytes]:
-    """Yield each row as a line of JSON, and a blank line for an empty row or a further header.
-
-    ``tally`` gets the number of lines of each kind: record, header, title, blank and skipped. ``listed_doubts`` gets
-    the lines that may be something else. Raises UnreadableError for a row that does not fit the header.
+    ``tally`` gets the number of lines of each kind, and ``listed_doubts`` the lines that may be something else.
     """
-    tally = Counter() if tally is None else tally
-    tally.clear()
-    header = layout.skipped - layout.title if not reading.columns else 0
-    tally.update(record=0, header=header, title=layout.skipped - header, blank=0)
-    names, known, width, nulls = list(layout.names), {*layout.names}, len(layout.names), {"", *reading.nulls}
-    has_special = reading.numbers or reading.comma_numbers or reading.join or reading.first_date
-    special = SpecialColumns(reading) if has_special else None
-    before: list[str] = []
-    last: list[str] = []
-    last_number = 0
-    kept, sums = LineNumbers(reading.keep_lines), TotalsCheck()
-    doubts = _Doubts([] if listed_doubts is None else listed_doubts, layout.doubts, kept)
-    other_tables = _OtherTables(layout.delimiter, nulls, doubts)
-    for number, written, cells in _rows(texts, layout, LineNumbers(reading.skip_lines) if reading.skip_lines else ()):
+
+    def __init__(self, layout: Layout, reading: Reading, tally: Counter[str], listed_doubts: list[str]) -> None:
+        self.layout, self._reading, self._tally = layout, reading, tally
+        header = layout.skipped - layout.title if not reading.columns else 0
+        tally.clear()
+        tally.update(record=0, header=header, title=layout.skipped - header, blank=0)
+        has_special = reading.numbers or reading.comma_numbers or reading.join or reading.first_date
+        self.special = SpecialColumns(reading) if has_special else None
+        self.sums = TotalsCheck()
+        self._known, self._nulls = {*layout.names}, {"", *reading.nulls}
+        self._before: list[str] = []
+        self._last: list[str] = []
+        self._last_number = 0
+        self._doubts = _Doubts(listed_doubts, layout.doubts, LineNumbers(reading.keep_lines))
+        self._other_tables = _OtherTables(layout.delimiter, self._nulls, self._doubts)
+
+    @property
+    def is_settled(self) -> bool:
+        """Whether no check waits for the next row."""
+        return not (self.sums.begins_group or self._other_tables.has_suspects)
+
+    def add_ordinary(self, lines: int, numbers: list[list[float]]) -> None:
+        """Count records that were converted by columns, with the ``numbers`` of each column. More rows follow."""
+        self._tally["record"] += lines
+        self.sums.add_columns(numbers)
+
+    def line_of(self, number: int, written: list[str], cells: list[str] | None) -> bytes:
+        """Return a row as a line of JSON, or a blank line if it is no record. Raises UnreadableError."""
         if cells is None:
-            tally["skipped"] += 1
-            sums.skip()
-            yield b"\n"
-            continue
-        kind = "blank" if not "".join(cells).strip() else "header" if _is_header(cells, names) else "record"
-        may_be_header = kind == "record" and not known.isdisjoint(cells) and are_alike(known, names_of(cells))
-        if may_be_header and (changed := _with_header(layout, number, cells, doubts)):
-            kind, layout = "header", changed
-            names, known, width = list(layout.names), {*layout.names}, len(layout.names)
-        tally[kind] += len(written)
-        other_tables.check(kind, number, written[0], cells)
-        if kind != "record":
-            if kind == "header":
-                _check_totals(last_number, last, before, sums, doubts)
-                sums = TotalsCheck()
-            yield b"\n"
-            continue
+            self._tally["skipped"] += 1
+            self.sums.skip()
+            return b"\n"
+        kind = self._kind(number, cells)
+        self._tally[kind] += len(written)
+        if kind == "blank":
+            return b"\n"
+        self._other_tables.check(kind, number, written[0], cells)
+        if kind == "header":
+            self._check_totals()
+            self.sums = TotalsCheck()
+            return b"\n"
+        row = self._record(number, written, cells)
+        self._before, self._last, self._last_number = self._last, cells, number
+        self.sums.add(number, row, written[0], is_kept=bool(self._reading.keep_lines) and number in self._doubts.kept)
+        return orjson.dumps(row, option=orjson.OPT_APPEND_NEWLINE)
+
+    def check_end(self) -> None:
+        """Check what only the end shows. Raises UnreadableError if an option names no column."""
+        self._check_totals()
+        if self.special is not None and self._last:
+            self.special.check_seen(self.layout.names)
+
+    def _check_totals(self) -> None:
+        _check_totals(self._last_number, self._last, self._before, self.sums, self._doubts)
+
+    def _kind(self, number: int, cells: list[str]) -> str:
+        """Tell blank, header and record apart. Another header becomes the layout."""
+        if not "".join(cells).strip():
+            return "blank"
+        if _is_header(cells, self.layout.names):
+            return "header"
+        may_be_header = not self._known.isdisjoint(cells) and are_alike(self._known, names_of(cells))
+        if may_be_header and (changed := _with_header(self.layout, number, cells, self._doubts)):
+            self.layout, self._known = changed, {*changed.names}
+            return "header"
+        return "record"
+
+    def _record(self, number: int, written: list[str], cells: list[str]) -> _Cells:
+        layout, reading, nulls, width = self.layout, self._reading, self._nulls, len(self.layout.names)
         if (len(cells) < width and not reading.short_rows) or (len(cells) > width and "".join(cells[width:]).strip()):
-            raise _uneven(number, cells, layout, is_first=not last)
-        before, last, last_number = last, cells, number
+            raise _uneven(number, written, cells, layout, is_first=not self._last)
         values = [None if cell in nulls else cell for cell in cells]
         if layout.quotes_texts and not BARE_NULLS.isdisjoint(cells):
             as_written = layout.written_cells("".join(written))
             values = [None if cell in BARE_NULLS else value for cell, value in zip(as_written, values, strict=True)]
         values += [None] * (width - len(values))
-        row = as_read = dict(zip(names, values, strict=False))
+        row = as_read = dict(zip(layout.names, values, strict=False))
         if reading.decimal_comma:
             row = {name: with_point(cell) for name, cell in row.items()}
-        if special is not None:
-            row = special.added(row, as_read, number)
-        line = orjson.dumps(row, option=orjson.OPT_APPEND_NEWLINE)
-        sums.add(number, row, written[0], is_kept=bool(reading.keep_lines) and number in kept)
-        yield line
-    _check_totals(last_number, last, before, sums, doubts)
-    if special is not None and last:
-        special.check_seen(names)
+        return row if self.special is None else self.special.added(row, as_read, number)
 
 
 def with_point(cell: str | None) -> str | None:
@@ -181,6 +188,10 @@ class _OtherTables:
         self._recent = deque[list[str]](maxlen=_RECENT_ROWS)
         self._suspects = deque[_SuspectRow](maxlen=_RECENT_ROWS)
 
+    @property
+    def has_suspects(self) -> bool:
+        return bool(self._suspects)
+
     def check(self, kind: str, number: int, line: str, cells: list[str]) -> None:
         """Take the next row, with its first line."""
         if kind == "header":
@@ -210,13 +221,18 @@ class _OtherTables:
 
 
 class SpecialColumns:
-    """The columns that options name. ``unseen`` are those that no row has had."""
+    """The columns that options name. ``unseen`` are those that no row has had.
+
+    ``joined`` has the name of the column that ``--join`` adds, if any. ``names`` are all that are read or written.
+    """
 
     def __init__(self, reading: Reading) -> None:
         self._points = dict.fromkeys(reading.numbers, ".") | dict.fromkeys(reading.comma_numbers, ",")
         self._join, self._currencies = reading.join, dict[str, str]()
         self._dates = [reading.first_date] if reading.first_date else []
         self.unseen = {*self._points, *self._join, *self._dates}
+        self.joined = [" ".join(self._join)] if self._join else []
+        self.names = {*self.unseen, *self.joined}
 
     def check_seen(self, names: Sequence[str]) -> None:
         """Raise UnreadableError if an option names a column that no row has had. ``names`` are the last columns."""
@@ -243,7 +259,7 @@ class SpecialColumns:
         if not self._join:
             return row
         parts = [(as_read.get(name) or "").strip() for name in self._join]
-        return {" ".join(self._join): " ".join(parts) if all(parts) else None, **row}
+        return {self.joined[0]: " ".join(parts) if all(parts) else None, **row}
 
 
 def _with_header(layout: Layout, number: int, cells: list[str], doubts: _Doubts) -> Layout | None:
@@ -299,23 +315,25 @@ def _is_number(cell: str) -> bool:
     return bool(_NUMBER.fullmatch(cell) or formatted_numbers.read(cell, ".") or formatted_numbers.read(cell, ","))
 
 
-def _is_header(cells: list[str], names: list[str]) -> bool:
+def _is_header(cells: list[str], names: Sequence[str]) -> bool:
     """Whether a row repeats the header, as in files that were joined, each with its byte order mark."""
     if len(cells) < len(names) or cells[len(names) - 1].strip() != names[-1] or "".join(cells[len(names) :]).strip():
         return False
     return all(cell.strip('\ufeff" ') in (name, "") for cell, name in zip(cells, names, strict=False))
 
 
-def _rows(
-    texts: Iterable[str], layout: Layout, skipped: Container[int]
+def rows_of(
+    text: TextLines, layout: Layout, skipped: Container[int]
 ) -> Iterator[tuple[int, list[str], list[str] | None]]:
     """Yield the number of each row's first line, its lines, and its cells. A ``skipped`` line has None."""
-    number, size = layout.skipped + 1, 0
+    number, size = 0, 0
     written: list[str] = []
 
     def remembered() -> Iterator[str]:
-        nonlocal size
-        for line in islice(split(texts), layout.skipped, None):
+        nonlocal number, size
+        for line in text:
+            if not written:
+                number, size = text.count, 0
             written.append(line)
             size += len(line)
             if size > LONGEST:
@@ -331,14 +349,21 @@ def _rows(
                 yield number, written, [cell.strip() for cell in cells]
             else:
                 yield number, written, cells
-            number, size = number + len(written), 0
             written.clear()
     except csv.Error as error:
         raise UnreadableError(
             f"line {number:,} has a quote that does not enclose a whole cell: {error}",
-            'close the quotes, and write a quote inside of them as ""'
+            _for_backslashes(written)
+            + 'close the quotes, and write a quote inside of them as ""'
             + "; --trim allows blanks after them" * _fits_if_trimmed(layout, written),
         ) from error
+
+
+def _for_backslashes(written: list[str]) -> str:
+    """The beginning of a hint, if a row may be Spark's. Only the user knows: a path may end with a backslash."""
+    if any('\\"' in line for line in written):
+        return 'if \\" stands for a quote, as Spark writes it, give --backslash-quotes; else '
+    return ""
 
 
 def _fits_if_trimmed(layout: Layout, written: list[str]) -> bool:
@@ -351,14 +376,14 @@ def _fits_if_trimmed(layout: Layout, written: list[str]) -> bool:
     return not layout.trims
 
 
-def _uneven(number: int, cells: list[str], layout: Layout, *, is_first: bool) -> UnreadableError:
+def _uneven(number: int, written: list[str], cells: list[str], layout: Layout, *, is_first: bool) -> UnreadableError:
     shown = layout.delimiter.join(cells)[:80]
+    is_long = len(cells) > len(layout.names)
+    hint = _for_long_row(cells, layout) if is_long else _for_short_row(number, cells, layout, is_first)
     return UnreadableError(
         f"line {number:,} has {plural(len(cells), 'cells')}, but the table has "
         f"{plural(len(layout.names), 'columns')}: {shown!r}",
-        _for_long_row(cells, layout)
-        if len(cells) > len(layout.names)
-        else _for_short_row(number, cells, layout, is_first),
+        _for_backslashes(written) + hint,
     )
 
 

@@ -7,11 +7,12 @@ import re
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
+from itertools import islice
 
 _is_number = re.compile(r"[-+]?(\d+(\.\d*)?|\.\d+)([eE][-+]?\d+)?", re.ASCII).fullmatch
-_LABEL = re.compile(r"(?i)totaa?l(e|s|es)?\b|\bsum(ma|a)?\b|summe\b|gesamt|celkem|razem|итого|合计|总计|合計")
+LABEL = re.compile(r"(?i)totaa?l(e|s|es)?\b|\bsum(ma|a)?\b|summe\b|gesamt|celkem|razem|итого|合计|总计|合計")
 _BATCH_BYTES = 1 << 17
-_MANY_ROWS = 10
+MANY_ROWS = 10
 _MANY_DIGITS = 4
 _ROUNDING = 1e-3
 _MOST_SUBTOTALS = 500
@@ -32,12 +33,8 @@ class _ColumnSum:
     """Like ``group_count``, of the rows since the last one that may be a subtotal."""
     group_count: int = 0
 
-    def add(self, cells: Sequence[str | None]) -> None:
-        try:
-            numbers = [*map(float, filter(None, cells))]
-        except ValueError:
-            numbers = [*map(float, filter(_is_number, filter(None, cells)))]
-        if numbers := [*filter(math.isfinite, filter(None, numbers))]:
+    def add(self, numbers: list[float]) -> None:
+        if numbers:
             self.total, self.count, self.recent = self.total + sum(numbers), self.count + len(numbers), numbers
             self.group_total += sum(numbers)
             self.group_count += len(numbers)
@@ -52,7 +49,7 @@ class _ColumnSum:
     def is_in(self, cell: str, *, has_label: bool) -> bool:
         """Whether a cell has this sum, and hardly by chance, as the last of 1, 2, 3 has."""
         number = float(cell)
-        if self.count >= _MANY_ROWS and abs(number) > 2 * self.largest:
+        if self.count >= MANY_ROWS and abs(number) > 2 * self.largest:
             return math.isclose(number, self.total, rel_tol=_ROUNDING)
         is_rare = len(cell.replace(".", "").strip("+-0")) >= _MANY_DIGITS and number not in self.recent
         return (self.count > 1 if has_label else self.count > 2 and is_rare) and math.isclose(number, self.total)
@@ -73,7 +70,27 @@ class TotalsCheck:
         self._subtotals = 0
         self._last_subtotal = 0
         self._has_sum_of_several = False
-        self._begins_group = False
+        self.begins_group = False
+        """Whether the next row is the first after one that may be a subtotal."""
+
+    @property
+    def looks_for_labels(self) -> bool:
+        """Whether a word such as Total may still mark a subtotal. After many rows without a sum, it is a name."""
+        return len(self._labelled) < min(2 * self._subtotals + MANY_ROWS, _MOST_SUBTOTALS)
+
+    def has_numbers(self, column: int) -> bool:
+        """Whether a column's sum has any number so far."""
+        return self._sums[column].count > 0
+
+    def add_columns(self, numbers: list[list[float]]) -> None:
+        """Take the numbers of each column, of rows without a label. Not while ``begins_group``."""
+        self._add_all_but_the_last()
+        for row in self._rows:
+            for column, cell in enumerate(row.values()):
+                self._sums[column].add(numbers_of([cell]))
+        del self._rows[:], self._lines[:]
+        for column, of_column in enumerate(numbers):
+            self._sums[column].add(of_column)
 
     def add(self, line: int, row: dict[str, str | None], text: str, *, is_kept: bool) -> None:
         """Take the next row, with the number and the text of its line. ``is_kept`` if the user says it is a record."""
@@ -82,20 +99,19 @@ class TotalsCheck:
         self._rows.append(row)
         self._lines.append(line)
         self._size += len(text)
-        if self._begins_group:
+        if self.begins_group:
             self._add_all_but_the_last()
             for column_sum in self._sums.values():
                 column_sum.group_total, column_sum.group_count = 0.0, 0
-            self._begins_group = False
-        may_have_subtotals = len(self._labelled) < min(2 * self._subtotals + _MANY_ROWS, _MOST_SUBTOTALS)
-        if may_have_subtotals and not is_kept and _LABEL.search(text) and _has_numbers(row.values()):
+            self.begins_group = False
+        if self.looks_for_labels and not is_kept and LABEL.search(text) and _has_numbers(row.values()):
             self._check_subtotal(line, row)
         elif self._size > _BATCH_BYTES:
             self._add_all_but_the_last()
 
     def skip(self) -> None:
         """Take a line that the user leaves out. It may be a subtotal, so the next one covers the rows after it."""
-        self._begins_group = True
+        self.begins_group = True
 
     def labelled_totals(self) -> list[int]:
         """The lines of rows with a label, if most of them have the sum of rows above, or the first that of all."""
@@ -123,7 +139,7 @@ class TotalsCheck:
         if not any(column_sum.count for column_sum in self._sums.values()):
             self._first = line, [*row.values()]
         rows_in_sum = self._rows_in_sum(row)
-        self._begins_group = True
+        self.begins_group = True
         self._labelled.append(line)
         if rows_in_sum:
             self._subtotals, self._last_subtotal = self._subtotals + 1, line
@@ -146,7 +162,7 @@ class TotalsCheck:
         """The line and a column of the last row with numbers, if it has totals."""
         self._add_all_but_the_last()
         for line, row in zip(self._lines, self._rows, strict=True):
-            has_label = any(map(_LABEL.search, filter(None, row.values()))) and not self.has_label_as_name(line)
+            has_label = any(map(LABEL.search, filter(None, row.values()))) and not self.has_label_as_name(line)
             for column, (name, cell) in enumerate(row.items()):
                 if cell and _is_number(cell) and self._sums[column].is_in(cell, has_label=has_label):
                     return line, name
@@ -156,11 +172,24 @@ class TotalsCheck:
         while self._rows and not _has_numbers(self._rows[-1].values()):
             del self._rows[-1], self._lines[-1]
         for column, cells in enumerate(zip(*map(dict.values, self._rows[:-1]), strict=True)):
-            # A few cells show that a column has texts, which would be slow to try one by one.
-            if self._sums[column].count or _has_numbers([*filter(None, cells)][:_MANY_ROWS]):
-                self._sums[column].add(cells)
+            if self.has_numbers(column) or begins_with_numbers(cells):
+                self._sums[column].add(numbers_of(cells))
         del self._rows[:-1], self._lines[:-1]
         self._size = 0
+
+
+def begins_with_numbers(cells: Iterable[str | None]) -> bool:
+    """Whether a few cells show that a column has numbers. Texts would be slow to try one by one."""
+    return _has_numbers(islice(filter(None, cells), MANY_ROWS))
+
+
+def numbers_of(cells: Sequence[str | None]) -> list[float]:
+    """The numbers among cells, without 0."""
+    try:
+        numbers = [*map(float, filter(None, cells))]
+    except ValueError:
+        numbers = [*map(float, filter(_is_number, filter(None, cells)))]
+    return [*filter(math.isfinite, filter(None, numbers))]
 
 
 def _has_numbers(cells: Iterable[str | None]) -> bool:

@@ -15,6 +15,10 @@ from surecount._util import text_files
 from surecount.feed.send.reading import LONGEST, UnreadableError, too_long
 
 _BLOCK = 256 << 10
+_MOST_EMPTY_LINES = 1_100_000
+"""A spreadsheet may save all of its 1,048,576 rows."""
+_EMPTY_PER_LINE = 10
+_IN_EMPTY_LINES = b' \t\0,;|"'
 
 
 def _zstd(file: BinaryIO) -> Any:
@@ -58,6 +62,21 @@ def encoding_of(head: bytes, named: str | None) -> str | None:
         raise UnreadableError(str(error), "name its encoding and byte order, such as --encoding utf-16-le") from error
 
 
+def without_flood(content: Iterable[bytes]) -> Iterator[bytes]:
+    """Yield decompressed text. Raises UnreadableError if it has so many empty lines that reading would run on."""
+    empty = filled = 0
+    for block in content:
+        lines = block.translate(None, _IN_EMPTY_LINES).splitlines()
+        empty += (count := lines.count(b""))
+        filled += len(lines) - count
+        if empty > _MOST_EMPTY_LINES + _EMPTY_PER_LINE * filled:
+            raise UnreadableError(
+                f"it has over {_MOST_EMPTY_LINES:,} empty lines, and over {_EMPTY_PER_LINE} for each other line",
+                "unpack it, and remove them",
+            )
+        yield block
+
+
 def blocks(file: BinaryIO, compression: str | None) -> Iterator[bytes]:
     """Yield the content of a file from its start, decompressed. Raises UnreadableError if it is damaged."""
     try:
@@ -72,10 +91,10 @@ def blocks(file: BinaryIO, compression: str | None) -> Iterator[bytes]:
         raise UnreadableError(message, "copy or download the file again") from error
 
 
-def texts(content: Iterable[bytes], encoding: str | None) -> Iterator[str]:
+def texts(content: Iterable[bytes], encoding: str | None, errors: str = "strict") -> Iterator[str]:
     """Decode blocks, and drop a byte order mark. Raises UnreadableError with the line that has invalid bytes."""
     name = (encoding or "utf-8").removesuffix("-sig")
-    decoder, line, is_first = codecs.getincrementaldecoder(name)(), 1, True
+    decoder, line, is_first = codecs.getincrementaldecoder(name)(errors), 1, True
     try:
         for block in content:
             text = decoder.decode(block)
@@ -101,14 +120,15 @@ def utf8(content: Iterable[bytes], encoding: str | None) -> Iterator[bytes]:
         yield from (text.encode(errors="surrogatepass") for text in texts(content, encoding))
 
 
-def lines(content: Iterable[bytes]) -> Iterator[bytes]:
-    """Split blocks into lines, all with a line end. Raises UnreadableError for a line that is too long."""
+def whole_lines(content: Iterable[bytes]) -> Iterator[bytes]:
+    """Cut blocks at line ends; the last line gets one. Raises UnreadableError for a line that is too long."""
     begun, count = b"", 0
     for block in content:
-        *whole, begun = (begun + block).split(b"\n")
-        count += len(whole)
-        for line in whole:
-            yield line + b"\n"
+        if end := block.rfind(b"\n") + 1:
+            count += block.count(b"\n")
+            yield begun + block[:end]
+            begun = b""
+        begun += block[end:]
         if len(begun) > LONGEST:
             raise too_long(f"line {count + 1:,}")
     if begun:

@@ -21,7 +21,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from surecount.errors import SurecountError
-from surecount.feed.send import documents, tables, unpack
+from surecount.feed.send import documents, tables, text_lines, unpack
 from surecount.feed.send.forms import Expected
 from surecount.feed.send.lines import Input, Position, opened
 from surecount.feed.send.reading import LONGEST, Reading
@@ -155,7 +155,7 @@ def test_a_position_of_0_5_0_in_utf_16_without_a_mark_continues_at_the_same_reco
     with opened(path) as raw, checked(raw, Reading(encoding="utf-16-le"), TS) as source:
         assert source.converted_from == known.converted_from
         source.input.skip_to(known, 0)
-        assert [json.loads(line) for line in source.input.lines(LONGEST)] == ROWS[1:]
+        assert [json.loads(line) for line in source.input.lines(LONGEST) if line] == ROWS[1:]
 
 
 @pytest.mark.parametrize("packing", PACKINGS)
@@ -314,7 +314,7 @@ def test_a_table_gives_the_cells_that_were_written(tmp_path_factory, rows, delim
     with pytest.MonkeyPatch.context() as patch, opened(path) as raw:
         patch.setattr(unpack, "_BLOCK", 4 + block)
         with checked(raw, Reading(), TS) as source:
-            assert [[*json.loads(line).values()] for line in source.input.lines(LONGEST)] == written
+            assert [[*json.loads(line).values()] for line in source.input.lines(LONGEST) if line] == written
 
 
 def test_a_converted_file_is_resumed_from_every_position_and_only_with_its_options(tmp_path):
@@ -325,7 +325,7 @@ def test_a_converted_file_is_resumed_from_every_position_and_only_with_its_optio
     def rest(known, **options):
         with opened(path) as raw, checked(raw, Reading(**options), TS) as source:
             assert source.input.skip_to(Position.parse(known.byte, known.metadata), 0) == known
-            return list(source.input.lines(LONGEST))
+            return list(filter(None, source.input.lines(LONGEST)))
 
     start = Position(converted_from="csv")
     whole = rest(start)
@@ -360,7 +360,7 @@ def test_standard_input_is_read_like_a_file(form):
 
 @pytest.mark.parametrize("start", ['{"ts":1}\n{"a":"', '[{"a":"', 'a,b\n1,2\n1,2\n1,"', "a,b\n1,2\n1,2\n1,"])
 def test_a_record_without_an_end_is_refused_early(lines, monkeypatch, start):
-    for module in (unpack, documents, tables):
+    for module in (unpack, documents, tables, text_lines):
         monkeypatch.setattr(module, "LONGEST", 2 << 20)
     # 8 GiB, which would take minutes to read.
     content = gzip.compress(start.encode()) + gzip.compress(b"x" * (8 << 20)) * 1_024

@@ -119,6 +119,7 @@ HINTS = {
     "a renamed column": (table("day,customer,cents", "2022-03-03,eve,3"), ["--skip-lines 4"], 123),
     "another table": (table("since,account,balance", "2022-03-03,main,9000"), ["--skip-lines 4-"], 120),
     "blanks after quotes": (table('2022-03-03,"eve" ,3'), ["--trim"], 123),
+    "a backslash before a quote": (table('2022-03-03,"\\"eve\\"",3'), ["--backslash-quotes"], 123),
     "another encoding": (table("2022-03-03,zoë,3").encode("cp1252"), ["--encoding cp1252"], 123),
     "UTF-16 without a mark": (table().encode("utf-16-le"), ["--encoding utf-16-le"], 120),
     "lines in another encoding": (ACCENTED.encode("cp1252"), ["--encoding cp1252"], 123),

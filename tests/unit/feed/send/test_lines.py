@@ -55,7 +55,7 @@ def cut(source: Input, start: Position, **options: Any) -> list[Chunk]:
 
 
 def values(found: list[Chunk]) -> list[bytes]:
-    return [value for chunk in found for _, value in chunk.records]
+    return [value for chunk in found for value in chunk.values]
 
 
 @pytest.fixture(scope="module")
@@ -92,6 +92,7 @@ def test_sending_can_continue_from_every_position(folder: Path, content: bytes, 
 
 def test_chunks_are_bounded_by_bytes_too(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(lines, "_CHUNK_BYTES", 10)
+    monkeypatch.setattr(lines, "_BLOCK", 6)
     file = tmp_path / "input"
     file.write_bytes(b"12345\n" * 5)
     with opened(file) as source:
@@ -139,7 +140,7 @@ def test_sending_stops_before_a_line_that_is_too_large(tmp_path: Path, ending: b
     with opened(file) as source:
         lines = source.lines(LARGEST + 1)
         (found,) = chunks(lines, Position(), key=None, largest=LARGEST, stopped=lambda: False)
-        rest = [found.too_large, *lines]
+        rest = [*found.unsent, *lines]
     assert values([found]) == [b"first", whole]
     assert found.end.line == 3
     assert b"".join(piece for piece in rest if piece) == file.read_bytes()[found.end.byte :]
@@ -160,7 +161,7 @@ def test_the_size_of_a_record_includes_its_key(tmp_path: Path) -> None:
     file.write_bytes(b'{"k":"' + b"x" * 600 + b'"}\n')
     with opened(file) as source:
         (found,) = cut(source, Position(), key=("k",))
-    assert found.too_large and not found.records
+    assert found.unsent and not found.values
     with opened(file) as source:
         assert len(values(cut(source, Position()))) == 1
 
@@ -170,7 +171,7 @@ def test_records_without_key_are_sent_and_counted(tmp_path: Path) -> None:
     file.write_bytes(b'{"k":"a"}\n\nno json\n{"k":1}\n')
     with opened(file) as source:
         (found,) = cut(source, Position(), key=("k",))
-    assert [key for key, _ in found.records] == [b"a", None, b"1"]
+    assert found.keys == [b"a", None, b"1"]
     assert (found.without_key, found.blank) == (1, 1)
     with opened(file) as source:
         (found,) = cut(source, Position())

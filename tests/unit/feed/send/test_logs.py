@@ -99,3 +99,21 @@ def test_a_log_for_a_decode_function_is_not_sent_as_one_record_in_silence(tmp_pa
         assert records(format="lines") == 1
     else:
         assert records() == 2
+
+
+@pytest.mark.parametrize(
+    ("written", "cells"),
+    [
+        (b'"+or+1=1 /?q="', ['"+or+1=1', '/?q="']),
+        (b"/..\xc0\xaf../boot.ini -", ["/..\\xc0\\xaf../boot.ini", None]),
+        (b"/a\tb -", ["/a\tb", None]),
+    ],
+)
+def test_the_request_of_a_scanner_is_a_row(written, cells):
+    rows, _ = read(b"#Fields: date uri referer bytes\n2022-03-05 / - 5\n2022-03-05 %s 7\n" % written, "a.log")
+    assert [*rows[1].values()] == ["2022-03-05", *cells, "7"]
+
+
+def test_a_log_that_quotes_its_texts_has_no_cell_in_half_of_one():
+    with pytest.raises(SurecountError, match="line 4 has 3 cells"):
+        read(QUOTED + '2022-03-05 02:00:00 "curl 8"', "a.log")
