@@ -1,13 +1,16 @@
 """A question about a closed period reads only the sections of its statement that may have the answer."""
 
 import json
+import math
 import random
+import weakref
 from dataclasses import replace
 
 import pytest
 
-from surecount.answers.view import queries
+from surecount.answers.view import parquet, period_tables, queries, snapshots
 from surecount.answers.view.period_store import Loaded, read_for
+from surecount.answers.view.row_batches import RowBatch
 from surecount.history.journal import entries, parts
 from surecount.history.journal.reading import DamagedError
 from surecount.history.periods import sections, statement, stored
@@ -36,7 +39,7 @@ def closed(simulate, monkeypatch):
 
 
 def answer(pipeline, close, query):
-    loaded = Loaded(pipeline, query.aggregate, read_for(pipeline, close, query))
+    loaded = Loaded(pipeline, query.aggregate, read_for(pipeline, close, query), only_for=query)
     found = loaded.ask(query)
     loaded.close()
     return found.rows, found.covers
@@ -58,6 +61,25 @@ def test_the_sections_answer_as_the_whole_and_one_row_takes_few_of_them(closed, 
     [row] = meter.ask("query", "monthly", "--period", "jan", "--key", "customer=c150")["rows"]
     assert (row["count"], row["sum"]) == (3, {"amount": 450})
     assert 0 < len(read) < close.parts["count"] / 10
+
+
+def test_no_format_holds_the_rows_of_a_period(closed, monkeypatch, tmp_path):
+    meter, close = closed
+    for module in (period_tables, snapshots):
+        monkeypatch.setattr(module, "_ROWS_AT_ONCE", 20)
+    monkeypatch.setattr(parquet, "_ROWS_IN_GROUP", 20)
+    alive, most, make = weakref.WeakSet(), [], RowBatch.__init__
+
+    def counted(batch, *given):
+        make(batch, *given)
+        alive.add(batch)
+        most.append(sum(map(len, alive)))
+
+    monkeypatch.setattr(RowBatch, "__init__", counted)
+    for options in (["--csv"], ["--json"], ["--parquet", str(tmp_path / "jan.parquet")]):
+        most.clear()
+        meter.command("query", "daily", "--period", "jan", *options)
+        assert len(most) == math.ceil(close.totals["daily"]["rows"] / 20) and max(most) <= 40
 
 
 def test_an_entry_with_sections_has_its_own_version(closed):

@@ -1,19 +1,27 @@
 """Parquet files have the numbers of the view and of a statement, digit for digit."""
 
 import io
+import json
 import tracemalloc
 from datetime import UTC, datetime
 from decimal import Decimal
+from fractions import Fraction
 
 import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
 
 from surecount.answers.view import parquet, queries
+from surecount.answers.view.answers import Answers
+from surecount.answers.view.period_store import Loaded, lines_of
 from surecount.errors import SurecountError
+from surecount.history.periods.sheet import rows_in
 from surecount.model import config
 from tests.behaviour.test_periods import shop  # noqa: F401
+from tests.support import filled_view
 from tests.support.billed_shop import DAY
+from tests.support.remainders import left_out
+from tests.unit.history.periods.test_statements import merged, statement
 
 PRICE = {"field": "usage.price", "type": "decimal", "scale": 9}
 WINDOW = {"start": "2026-03-01T00:00:00Z", "end": "2026-03-01T01:00:00Z", "count": 2, "late": 0}
@@ -106,6 +114,35 @@ def test_a_row_of_a_statement_keeps_its_average_and_its_latest_value():
     assert (written["avg_sum_usage_price"], written["avg_count_usage_price"]) == (Decimal("0.3"), 2)
     assert written["latest_usage_price"] == Decimal("0.1")
     assert written["latest_time_usage_price"] == datetime(2026, 3, 1, 0, 30, tzinfo=UTC)
+
+
+def test_float_sums_add_up_to_the_statement_with_their_remainders(tmp_path):
+    pipeline = filled_view.shop({"store": f"sqlite:///{tmp_path}/shop.db"}, avg=["weight"])
+    weights = {"ada": [1e16, 0.1], "bob": [-1e16, 0.2, 1e-30], "eve": [0.5]}
+    results = []
+    for customer, values in weights.items():
+        result, total = json.loads(filled_view.window(customer, 0, len(values), 1)), float(sum(map(Fraction, values)))
+        result["sum"]["weight"] = total
+        result["avg"] = {"weight": {"sum": total, "count": len(values)}}
+        if remainder := left_out(values):
+            result["remainder"] = {"sum": {"weight": remainder}, "avg": {"weight": remainder}}
+        results.append(json.dumps(result).encode())
+    filled_view.fill(pipeline, pipeline.view, results)
+    lines, query = statement(pipeline, merged(results)), queries.parse(pipeline, None)
+
+    def table_from(ask):
+        file = io.BytesIO()
+        ask(query, into=lambda batches: parquet.write(file, query, batches))
+        return pq.read_table(file)
+
+    table = table_of(query, rows_in(query.aggregate, lines))
+    assert table == table_from(Answers(pipeline).ask)
+    assert table == table_from(Loaded(pipeline, query.aggregate, lines_of(query.aggregate, lines)).ask)
+    exact = sum(Fraction(value) for values in weights.values() for value in values)
+    assert json.loads(lines[0])["totals"]["per_customer"]["sum"]["weight"] == float(exact)
+    for sums, remainders in (("weight", "remainder_sum_weight"), ("avg_sum_weight", "remainder_avg_sum_weight")):
+        items = [*table[sums].to_pylist(), *table[remainders].combine_chunks().flatten().to_pylist()]
+        assert sum(map(Fraction, items)) == exact != sum(map(Fraction, table[sums].to_pylist()))
 
 
 def test_fields_with_like_names_keep_their_own_columns():

@@ -2,46 +2,44 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
-from contextlib import closing
-from itertools import islice
-from typing import Any
+from collections.abc import Iterable, Iterator
 
-from surecount._util.garbage import rare_garbage_collection
 from surecount._util.temporary import Folder
 from surecount.answers.view.answers import Answer, Answers
 from surecount.answers.view.database import Database
-from surecount.answers.view.entries import shape_of
-from surecount.answers.view.key_types import KeyValue
+from surecount.answers.view.period_tables import fill, key_of
 from surecount.answers.view.queries import Query
-from surecount.answers.view.records import Batch, Shape, Total, Wanted, is_cut, shown_key, stored_key
+from surecount.answers.view.records import is_cut, shown_key
 from surecount.answers.view.snapshots import Into
-from surecount.answers.view.store import Store
-from surecount.errors import SurecountError
 from surecount.history.journal.entries import Close
 from surecount.history.journal.parts import read_ranges, read_statement
-from surecount.history.outputs.measures import parts_of
-from surecount.history.outputs.values import moment, ms_of
+from surecount.history.outputs.values import ms_of
 from surecount.history.periods import rows
 from surecount.history.periods.sections import ranges_for
 from surecount.model import config
 from surecount.model.config import Pipeline
 from surecount.model.spec import Aggregate
 
-_ROWS_AT_ONCE = 20_000
+__all__ = ["Loaded", "key_of", "lines_for", "lines_of", "read_for"]
+
 _LONGEST_S = 600
 
 
 class Loaded:
     """Rows of one aggregate in a SQLite file. It is deleted by :meth:`close`, or with this object."""
 
-    def __init__(self, pipeline: Pipeline, aggregate: Aggregate, lines: Iterable[bytes]) -> None:
+    def __init__(
+        self, pipeline: Pipeline, aggregate: Aggregate, lines: Iterable[bytes], only_for: Query | None = None
+    ) -> None:
+        """With ``only_for``, the file lacks what other questions would need."""
         self._folder = Folder("period")
         self.close = self._folder.close
         view = config.View().model_copy(update={"store": f"sqlite:///{self._folder.path}/period.db"})
         self._pipeline = pipeline.model_copy(update={"view": view})
+        database = Database(pipeline.name, view, timeout_s=_LONGEST_S)
+        totals = only_for is None or only_for.is_over_all_keys
         try:
-            _fill(Database(pipeline.name, view, timeout_s=_LONGEST_S), pipeline.name, aggregate, iter(lines))
+            fill(database, pipeline.name, aggregate, iter(lines), totals=totals, indexes=only_for is None)
         except BaseException:
             self.close()
             raise
@@ -88,6 +86,9 @@ def lines_for(query: Query, statement: Iterable[bytes]) -> Iterator[bytes]:
         if not (type(value) is str and is_cut(value))
     ]
     since, until = _bounds(query)
+    if not fields and since is None and until is None:
+        yield from lines_of(query.aggregate, statement)
+        return
     last, is_in_time = b"", False
     for line in lines_of(query.aggregate, statement):
         key, window = rows.split(line)
@@ -97,36 +98,3 @@ def lines_for(query: Query, statement: Iterable[bytes]) -> Iterator[bytes]:
             yield line
         elif is_in_time and all(field in key for field in fields):
             yield line
-
-
-def key_of(key: Mapping[str, Any]) -> dict[str, KeyValue]:
-    """A key as databases hold it. A long text is cut already if it came from one."""
-    return {
-        name: value if type(value) is str and is_cut(value) else stored_key(value, len(key))
-        for name, value in key.items()
-    }
-
-
-@rare_garbage_collection()
-def _fill(database: Database, pipeline: str, aggregate: Aggregate, lines: Iterator[bytes]) -> None:
-    wanted: list[Wanted] = [*(field.name for field in aggregate.sums), *parts_of(aggregate)]
-    with closing(database), closing(Store(database, pipeline, {shape_of(aggregate): wanted})) as store:
-        while some := list(islice(lines, _ROWS_AT_ONCE)):
-            batch = Batch()
-            for line in some:
-                try:
-                    _add(batch, rows.read(line))
-                except (ValueError, KeyError, TypeError, AttributeError):
-                    for _ in lines:  # if the statement is damaged, its reader says so at the end
-                        pass
-                    raise SurecountError(f"the statement has a line that is no row: {line[:200]!r}") from None
-            store.write(batch, {}, {})
-
-
-def _add(batch: Batch, row: Mapping[str, Any]) -> None:
-    key = key_of(row["key"])
-    shape = Shape(row["aggregate"], tuple((name, type(value)) for name, value in key.items()))
-    total = Total.of(row)
-    total.late = row["late"]
-    batch.sums.setdefault(shape, {}).update(dict.fromkeys([*total.sums, *total.parts]))
-    batch.totals.setdefault(shape, {})[tuple(key.values()), moment(row["start"]), moment(row["end"])] = total

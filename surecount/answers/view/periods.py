@@ -109,7 +109,7 @@ class Periods:
                 answer = self._kept(close, query).ask(query, _QUERY_S, into)
             else:
                 lines = read_for(self._pipeline, close, query)
-                with closing(Loaded(self._pipeline, query.aggregate, lines)) as loaded:
+                with closing(Loaded(self._pipeline, query.aggregate, lines, only_for=query)) as loaded:
                     answer = loaded.ask(query, into=into)
         streamed = None if into is None else tally_of(answer)
         return PeriodAnswer(

@@ -170,7 +170,7 @@ class RowBatch:
         fetched = self._fetched[column]
         if field.type == "int" and self._is_whole_numbers(column):
             return fetched
-        if field.type == "decimal" and _are_decimal_texts(fetched, field.scale):
+        if field.type == "decimal" and are_decimal_texts(fetched, field.scale):
             return fetched
         return [number(value, field) for value in self._column(column)]
 
@@ -185,7 +185,8 @@ def _shown_keys(values: Column) -> Column:
     return [*map(shown_key, values)]
 
 
-def _are_decimal_texts(values: Column, scale: int) -> bool:
+def are_decimal_texts(values: Column, scale: int) -> bool:
+    """Whether all values are texts of numbers with ``scale`` decimals."""
     if {*map(type, values)} != {str}:
         return False
     decimals = rf"\.[0-9]{{{scale}}}" if scale else ""

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import json
 import random
+import tracemalloc
 from collections.abc import Iterable
 from contextlib import closing
 from dataclasses import replace
 from hashlib import sha256
+from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
@@ -23,6 +25,7 @@ from surecount.errors import SurecountError
 from surecount.history.journal.entries import Close, Cut, decode, encode
 from surecount.history.journal.parts import lines_of
 from surecount.history.outputs.merging import Output, merge
+from surecount.history.outputs.values import format_ms, moment
 from surecount.history.periods import rows
 from surecount.history.periods.shapes import aggregate_of, shape_of
 from surecount.history.periods.sheet import csv_of
@@ -86,7 +89,10 @@ def marked(chance: random.Random, value: bytes) -> bytes:
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_a_statement_answers_as_the_view_does_whichever_its_source(seed: int, tmp_path: Path) -> None:
+def test_a_statement_answers_as_the_view_does_whichever_its_source(
+    seed: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("surecount.answers.view.period_tables._ROWS_AT_ONCE", [1, 4, 1_000][seed])
     chance, pipeline = random.Random(seed), measured_view.measured({"store": f"sqlite:///{tmp_path}/shop.db"})
     values = [marked(chance, value) for value in measured_view.outputs(chance, measured_view.events(chance, 120))]
     fill(pipeline, pipeline.view, values)
@@ -98,9 +104,9 @@ def test_a_statement_answers_as_the_view_does_whichever_its_source(seed: int, tm
     for question in QUESTIONS:
         query = queries.parse(pipeline, aggregate_of(aggregate.name, shape_of(aggregate)), **question)
         present = Answers(pipeline).ask(queries.parse(pipeline, None, **question))
-        loaded = Loaded(pipeline, query.aggregate, lines_for(query, lines))
-        assert present.rows and replace(loaded.ask(query), as_of=present.as_of) == present
-        loaded.close()
+        for only_for in (query, None):
+            with closing(Loaded(pipeline, query.aggregate, lines_for(query, lines), only_for)) as loaded:
+                assert present.rows and replace(loaded.ask(query), as_of=present.as_of) == present
 
 
 def row(customer: str | None, hour: int = 22, **more: Any) -> dict[str, Any]:
@@ -135,6 +141,35 @@ def test_any_key_is_found_with_its_marks(customer: str | None) -> None:
     [found] = Loaded(pipeline, query.aggregate, lines_for(query, lines)).ask(query).rows
     assert (found["late"], found["unsettled"]) == (-1, {"max": ["amount"]})
     assert b",1,unsettled.max.amount\n" in b"".join(csv_of(query.aggregate, lines))
+
+
+def test_loading_a_statement_keeps_neither_its_rows_nor_its_windows(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("surecount.answers.view.period_tables._ROWS_AT_ONCE", 50)
+    pipeline = shop({})
+    query = queries.parse(pipeline, None, group_by=["year"])
+
+    def peak(count: int) -> int:
+        times = (format_ms(BEGIN + 1_000 * number) for number in range(count + 1))
+        lines = [rows.dumps(row("ada", start=start, end=end)) + b"\n" for start, end in pairwise(times)]
+        for line in lines:  # fills the cache of times, which has a limit
+            moment(json.loads(line)["end"])
+        tracemalloc.start()
+        with closing(Loaded(pipeline, query.aggregate, lines, query)) as loaded:
+            _, most = tracemalloc.get_traced_memory()
+            tracemalloc.stop()
+            assert [found["count"] for found in loaded.ask(query).rows] == [2 * count]
+        return most
+
+    peak(1)  # imports
+    assert peak(3_000) < 1.5 * peak(300)
+
+
+def test_a_line_that_is_no_row_is_named() -> None:
+    pipeline = shop({}, sum=["amount"])
+    _, *lines = statement(pipeline, [row("ada"), row("bob"), row("eve")])
+    lines[1] = lines[1].replace(b'"count":2', b'"count":"2"')
+    with pytest.raises(SurecountError, match=r"a line that is no row: .*bob"):
+        Loaded(pipeline, pipeline.spec().aggregates[0], lines)
 
 
 def test_a_changed_statement_is_told_what_is_wrong() -> None:
