@@ -87,6 +87,11 @@ class Query:
         return self.span is not None and not (self.key or self.fields)
 
     @property
+    def is_in_order_of_keys(self) -> bool:
+        """Whether rows are groups of keys, in their order, and the first rows do not depend on later ones."""
+        return bool(self.fields) and not (self.span or self.order or self.compared_unmergeable)
+
+    @property
     def is_order_mergeable(self) -> bool:
         """Whether rows can be sorted even if they cover several keys or windows."""
         return self.order not in self.compared_unmergeable

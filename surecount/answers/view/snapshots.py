@@ -6,13 +6,14 @@ import hashlib
 import json
 from collections.abc import Callable, Iterator
 from dataclasses import asdict, dataclass, field, replace
-from itertools import islice
+from itertools import batched, chain, islice
 from typing import Any
 
-from sqlalchemy import Connection, CursorResult, select
+from sqlalchemy import Connection, select
 
 from surecount.answers.view.entries import shape_of
 from surecount.answers.view.fitting import check_range
+from surecount.answers.view.group_pages import follows_keys, is_page_of_spans, shortened
 from surecount.answers.view.layout import read_generation
 from surecount.answers.view.marks import Tally
 from surecount.answers.view.migrations import sample_age
@@ -22,7 +23,15 @@ from surecount.answers.view.queries import MAX_ROWS, BadQueryError, Query
 from surecount.answers.view.records import Shape, format_ms
 from surecount.answers.view.row_batches import RowBatch
 from surecount.answers.view.spans import Run, runs
-from surecount.answers.view.statements import Selection, around, corrections_of, needs_runs, rows_of, starts_of
+from surecount.answers.view.statements import (
+    Selection,
+    around,
+    corrections_of,
+    needs_runs,
+    rows_of,
+    span_of_position,
+    starts_of,
+)
 from surecount.answers.view.tables import Entry, Tables
 from surecount.answers.view.windows import Windows
 from surecount.engine.windowing import window_bounds
@@ -193,8 +202,21 @@ def read_rows(snapshot: Snapshot, query: Query, into: Into | None = None) -> Ans
         table = with_open(table, snapshot.tables.running(entry), snapshot.tables.windows(entry))
         snapshot = replace(snapshot, as_of=as_of_for(snapshot, query))
     spans = _runs(snapshot, query, entry) if needs_runs(query) else ()
-    selection = rows_of(query, table, entry, snapshot.as_of.kept_since, spans)
-    return _page(snapshot, query, selection, into)
+
+    def selection_of(asked: Query, *, is_one_span: bool = False) -> Selection:
+        by_keys = is_one_span or asked.is_in_order_of_keys
+        follows = by_keys and follows_keys(snapshot.connection, asked, table, snapshot.tables.all_keys(entry))
+        return rows_of(
+            asked, table, entry, snapshot.as_of.kept_since, spans, is_one_span=is_one_span, follows_keys=follows
+        )
+
+    if is_page_of_spans(query) and (starts := _starts(snapshot, query, entry)):
+        for attempt, shorter in enumerate(shortened(query, span_of_position(query), min(starts), max(starts))):
+            selection = selection_of(shorter, is_one_span=attempt == 0)
+            fetched = snapshot.connection.execute(selection.statement).all()
+            if len(fetched) > query.limit:
+                return _answer(snapshot, query, selection, iter(fetched), into)
+    return _page(snapshot, query, selection_of(query), into)
 
 
 def as_of_for(snapshot: Snapshot, query: Query) -> AsOf:
@@ -204,11 +226,16 @@ def as_of_for(snapshot: Snapshot, query: Query) -> AsOf:
     return read_as_of(snapshot.as_of.store, snapshot.connection, snapshot.tables, with_running=True)
 
 
+def _starts(snapshot: Snapshot, query: Query, entry: Entry) -> list[str]:
+    """Some starts of the stored windows that a question is about, among them the first and the last."""
+    tables = [snapshot.tables.all_keys(entry), *([snapshot.tables.running(entry)] if query.with_open else [])]
+    return [at for table in tables for at in snapshot.connection.execute(starts_of(query, table)).one() if at]
+
+
 def _runs(snapshot: Snapshot, query: Query, entry: Entry) -> list[Run]:
     """The spans of the stored windows that a question is about."""
     assert query.span is not None
-    tables = [snapshot.tables.all_keys(entry), *([snapshot.tables.running(entry)] if query.with_open else [])]
-    starts = [at for table in tables for at in snapshot.connection.execute(starts_of(query, table)).one() if at]
+    starts = _starts(snapshot, query, entry)
     if not starts:
         return [Run(0, 1_000)]  # there are no rows
     first, last = min(starts), max(starts)
@@ -222,33 +249,37 @@ def _runs(snapshot: Snapshot, query: Query, entry: Entry) -> list[Run]:
 
 
 def _page(snapshot: Snapshot, query: Query, selection: Selection, into: Into | None = None) -> Answer:
-    connection = snapshot.connection
-    before = _incomplete_before(snapshot, query)
-    tally = Tally()
-    more: str | None = None
-
-    def batches(result: CursorResult[Any]) -> Iterator[RowBatch]:
-        nonlocal more
-        room = query.limit
-        while room and (fetched := result.fetchmany(min(room, _ROWS_AT_ONCE))):
-            batch = RowBatch(query, selection, connection.dialect, fetched, before)
-            room -= len(batch)
-            if not room and result.fetchone() is not None:
-                more = batch.end_position
-            if into is not None:
-                tally.add(len(batch), batch.noted.values())
-            yield batch
-
     # PostgreSQL sends all rows at once unless it has a cursor, and works in parallel only without one.
     has_cursor = into is not None and query.limit > MAX_ROWS
+    with snapshot.connection.execute(selection.statement, execution_options={"stream_results": has_cursor}) as result:
+        return _answer(snapshot, query, selection, chain.from_iterable(result.partitions(_ROWS_AT_ONCE)), into)
+
+
+def _answer(
+    snapshot: Snapshot, query: Query, selection: Selection, fetched: Iterator[Any], into: Into | None
+) -> Answer:
+    """``fetched`` has one row beyond the limit if there is a next page."""
+    before = _incomplete_before(snapshot, query)
+    more: str | None = None
+    tally = None if into is None else Tally()
+
+    def batches() -> Iterator[RowBatch]:
+        nonlocal more
+        batch = None
+        for some in batched(islice(fetched, query.limit), _ROWS_AT_ONCE, strict=False):
+            batch = RowBatch(query, selection, snapshot.connection.dialect, some, before)
+            if tally is not None:
+                tally.add(len(batch), batch.noted.values())
+            yield batch
+        if batch is not None and next(fetched, None) is not None:
+            more = batch.end_position
+
     rows: list[dict[str, Any]] = []
-    with connection.execute(selection.statement, execution_options={"stream_results": has_cursor}) as result:
-        if into is None:
-            rows = [row for batch in batches(result) for row in batch.rows]
-        else:
-            into(batches(result))
-    covers = _covered(snapshot, query)
-    return Answer(rows, snapshot.as_of, more, covers, query.zone_name, before, None if into is None else tally)
+    if into is None:
+        rows = [row for batch in batches() for row in batch.rows]
+    else:
+        into(batches())
+    return Answer(rows, snapshot.as_of, more, _covered(snapshot, query), query.zone_name, before, tally)
 
 
 def _incomplete_before(snapshot: Snapshot, query: Query) -> str | None:

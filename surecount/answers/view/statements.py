@@ -11,6 +11,7 @@ import operator
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
+from itertools import takewhile
 from typing import Any
 
 from sqlalchemy import (
@@ -26,6 +27,7 @@ from sqlalchemy import (
     false,
     func,
     literal,
+    literal_column,
     select,
     tuple_,
     type_coerce,
@@ -43,7 +45,7 @@ from surecount.engine.fields.reasons import RejectedError
 from surecount.history.outputs.measures import KINDS, PARTIAL_MEASURES
 from surecount.history.outputs.values import number, shown_text
 
-__all__ = ["Selection", "around", "corrections_of", "needs_runs", "number", "rows_of", "starts_of"]
+__all__ = ["Selection", "around", "corrections_of", "needs_runs", "number", "rows_of", "span_of_position", "starts_of"]
 
 _LAST_END = "last_end"
 _MOST_MERGED = "most_merged"
@@ -132,8 +134,21 @@ def _average_changes(query: Query, values: dict[str, Any]) -> dict[str, Any]:
     return members
 
 
-def rows_of(query: Query, table: Table, entry: Entry, kept_since: str | None, runs: Sequence[Run] = ()) -> Selection:
-    """Select the rows of a question from the windows of an aggregate. ``runs`` has its spans, if :func:`needs_runs`."""
+def rows_of(
+    query: Query,
+    table: Table,
+    entry: Entry,
+    kept_since: str | None,
+    runs: Sequence[Run] = (),
+    *,
+    is_one_span: bool = False,
+    follows_keys: bool = False,
+) -> Selection:
+    """Select the rows of a question from the windows of an aggregate. ``runs`` has its spans, if :func:`needs_runs`.
+
+    ``is_one_span`` says that the question ends with the span in which its page begins. ``follows_keys`` keeps SQLite
+    from using the index of times.
+    """
     groups, numbers = _parts(query, table, entry, runs)
     columns = groups | numbers
     if query.with_open and entry.running:
@@ -146,17 +161,25 @@ def rows_of(query: Query, table: Table, entry: Entry, kept_since: str | None, ru
     if query.is_grouped and query.compared_unmergeable:
         columns[_MOST_MERGED] = func.max(func.count()).over()
     order = tuple(dict.fromkeys([query.order, *groups] if query.order else groups))
-    rows = _labelled(columns).where(*_conditions(query, table, entry, kept_since))
-    if query.is_grouped:
-        rows = rows.group_by(*groups.values())
-    cursor: list[Any] = []
+    conditions = _conditions(query, table, entry, kept_since)
+    cursor: list[BindParameter[Any]] = []
     nullable = _nullable(query, entry, order)
     if query.after is not None:
         cursor = _read_position(query.after, [columns[name].type for name in order], [*nullable])
         if order[0] == "start" and not (query.descending and query.span):
             # The comparison of all columns implies this one, but only this one can use an index.
             limit = literal(cursor[0].value, Moment())
-            rows = rows.where(table.c[START] <= limit if query.descending else table.c[START] >= limit)
+            conditions.append(table.c[START] <= limit if query.descending else table.c[START] >= limit)
+    if follows_keys:
+        conditions = [func.likelihood(condition, literal_column("1.0")) for condition in conditions]
+    if is_one_span:
+        columns["start"] = func.min(groups["start"])
+    if is_one_span or query.is_in_order_of_keys:
+        by_keys = _by_keys(query, columns, conditions, cursor[is_one_span:], is_nullable=bool(nullable))
+        return Selection.of(by_keys, columns, order)
+    rows = _labelled(columns).where(*conditions)
+    if query.is_grouped:
+        rows = rows.group_by(*groups.values())
     found = rows.subquery()
     by_name = dict(zip(columns, found.c, strict=True))
     sorting = [part for at, name in enumerate(order) for part in _ranks(by_name[name], nullable.get(at))]
@@ -172,6 +195,41 @@ def rows_of(query: Query, table: Table, entry: Entry, kept_since: str | None, ru
         )
         statement = statement.where(here < there if query.descending else here > there)
     return Selection.of(statement.limit(literal(query.limit + 1, BigInteger)), columns, order)
+
+
+def _by_keys(
+    query: Query,
+    columns: Columns,
+    conditions: Sequence[ColumnElement[bool]],
+    cursor: Sequence[BindParameter[Any]],
+    *,
+    is_nullable: bool,
+) -> Select[Any]:
+    """Select groups in the order of their keys, so that a database can follow an index, and stop with the page."""
+    keys = [columns[f"key.{name}"] for name in query.fields]
+    sorting: list[ColumnElement[Any]] = [key.nulls_first() if is_nullable else key for key in keys]
+    if cursor:
+        known = [*takewhile(lambda one: one.value is not None, cursor)]
+        conditions = [*conditions]
+        if len(known) == len(keys):  # a comparison with NULL leaves out just the rows that were before
+            conditions.append(tuple_(*keys) > tuple_(*known))
+        else:
+            here, there = (tuple_(*(part for one in side for part in _ranks(one, 0))) for side in (keys, cursor))
+            conditions.append(here > there)
+            conditions += [tuple_(*keys[: len(known)]) >= tuple_(*known)] if known else []
+        if known:  # no null is left here, and PostgreSQL's indexes have nulls last
+            sorting[0] = keys[0]
+    rows = _labelled(columns).where(*conditions).group_by(*keys)
+    for name, least in query.at_least:
+        rows = rows.having(reaches(columns[name], least))
+    return rows.order_by(*sorting).limit(literal(query.limit + 1, BigInteger))
+
+
+def span_of_position(query: Query) -> str:
+    """The start of the span in which the page before has ended. Raises BadQueryError."""
+    assert query.after is not None
+    [start] = _read_position(query.after, [Moment()], only_first=True)
+    return str(start.value)
 
 
 def needs_runs(query: Query) -> bool:
@@ -278,15 +336,25 @@ def _ranks(column: ColumnElement[Any], null_rank: int | None) -> list[ColumnElem
     return [case((cast(column, column.type).is_(None), null_rank), else_=1 - null_rank), value]
 
 
-def _read_position(text: str, kinds: Sequence[Any], nullable: Sequence[int] = ()) -> list[BindParameter[Any]]:
+def _read_position(
+    text: str, kinds: Sequence[Any], nullable: Sequence[int] = (), *, only_first: bool = False
+) -> list[BindParameter[Any]]:
     """Read the output of :meth:`Selection.position`. It may be forged, so types are checked."""
     try:
         found = json.loads(base64.urlsafe_b64decode(text.encode()))
         return [
             literal(None if value is None and at in nullable else _checked(value, kind), kind)
-            for at, (value, kind) in enumerate(zip(found, kinds, strict=True))
+            for at, (value, kind) in enumerate(zip(found[:1] if only_first else found, kinds, strict=True))
         ]
-    except (ValueError, TypeError, ArithmeticError, RecursionError, RejectedError, UnreadableError) as error:
+    except (
+        ValueError,
+        TypeError,
+        LookupError,
+        ArithmeticError,
+        RecursionError,
+        RejectedError,
+        UnreadableError,
+    ) as error:
         raise BadQueryError("after: not a position in these rows", "copy `next` from the page before") from error
 
 
