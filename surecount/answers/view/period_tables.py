@@ -1,7 +1,7 @@
 """Fill the view's tables in a new SQLite file with the rows of a statement.
 
 The rows are final and in order, and the file has one reader. So they are converted by columns and appended, without the
-merging, the indexes and the journal that the view's own store needs.
+merging, the indexes and the journal that the view's own store needs, and without the columns for other programs.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from surecount.answers.view.entries import shape_of
 from surecount.answers.view.key_types import KeyValue
 from surecount.answers.view.records import Shape, Total, Wanted, is_cut, stored_key
 from surecount.answers.view.row_batches import are_decimal_texts
-from surecount.answers.view.tables import COUNT, END, LATE, START, Exact, Namespace, Tables, lite_number
+from surecount.answers.view.tables import COUNT, END, LATE, START, Exact, Namespace, Tables, exact_column, lite_number
 from surecount.errors import SurecountError
 from surecount.history.outputs.measures import PARTIAL_MEASURES, Part, parts_of
 from surecount.history.outputs.parsing import UNREADABLE, parse
@@ -216,6 +216,6 @@ class _Filling:
             if name in table.c:
                 values = [of_row.get(part) for of_row in columns.parts]
                 by_name[name] = [*map(lite_number, values)] if isinstance(table.c[name].type, Exact) else values
-        names = ", ".join(quoted(table.c[name].info.get("exact", name)) for name in by_name)
+        names = ", ".join(quoted(exact_column(table, name)) for name in by_name)
         statement = f"INSERT INTO {quoted(table.name)} ({names}) VALUES ({', '.join('?' * len(by_name))})"
         self._driver.executemany(statement, zip(*by_name.values(), strict=True))
