@@ -29,12 +29,12 @@ class Accounts:
     """Records with their accounts.
 
     - ``by_job``: the events that the aggregate job has counted, also if they were taken out since
-    - ``unexplained``: ids of records that have no clean record, while none of their copies was found to have one
+    - ``unexplained``: the records with ids that have no clean record, while none of their copies was found to have one
     """
 
     records: list[Traced] = field(default_factory=list)
     by_job: list[Event] = field(default_factory=list)
-    unexplained: set[EventId] = field(default_factory=set)
+    unexplained: list[Traced] = field(default_factory=list)
 
 
 def _is_before(position: Position, cut: Positions) -> bool:
@@ -88,13 +88,13 @@ class Accountant:
             if is_wanted and not (events := [*filter(is_wanted, events)]):
                 continue
             event_id = first.verdict.event_id
-            if event_id is not None and any(one.account == "unknown" or _lacks_original(one) for one in events):
-                found.unexplained.add(event_id)
             position = story.inputs[-1].position if story.inputs else self._raw_position(story) or first.position
             time = max((event.time for event in events), default=None)
-            found.records.append(
-                Traced(origin, position, first.timestamp, time, event_id, first.value, events, first.schema_header)
-            )
+            content = event_id, first.value, events, first.schema_header
+            record = Traced(origin, position, first.timestamp, time, *content, story.bundle)
+            found.records.append(record)
+            if event_id is not None and any(one.account == "unknown" or _lacks_original(one) for one in events):
+                found.unexplained.append(record)
         return found
 
     def _raw_position(self, story: Story) -> Position | None:

@@ -123,8 +123,10 @@ def describe(
     """The JSON object of an answer."""
     found, plans = proof.balance, proof.plans or [plan_of(pipeline, question.aggregate)]
     names = [field.name for field in plans[-1].keys]
-    accounts = Counter(event.account for record in proof.records for event in record.events)
-    rows = islice(((record, event) for record in proof.records for event in record.events), limit)
+    accounts = Counter[Account]()
+    for event in (event for record in proof.bundled for event in record.events):
+        accounts[event.account] += event.count
+    rows = islice(((record, event) for record in proof.records(limit) for event in record.events), limit)
     read_value = _value_reader(pipeline)
     records = [_record(record, event, read_value(record)) for record, event in rows]
     is_one_open = len({(event.key, event.start) for event in found.open}) <= 1

@@ -6,9 +6,12 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
+import numpy as np
+
 from surecount.answers.explain.accounts import Accounts
-from surecount.answers.explain.lateness import lateness
-from surecount.answers.explain.records import Event
+from surecount.answers.explain.lateness import UNTOLD, Lateness, lateness
+from surecount.answers.explain.records import Event, Traced
+from surecount.answers.explain.shelf import MAX_OFFSET, grouped
 from surecount.answers.explain.totals import Totals
 from surecount.answers.explain.written import Group, Written
 from surecount.audit.records.plans import AggregatePlan
@@ -87,10 +90,33 @@ def tell_late(accounts: Accounts, outputs: Mapping[Group, Written], plans: Seque
     for event in accounts.by_job:
         if event.account != "pending":
             by_job.setdefault((event.key, event.start), []).append(event)
-    is_late: dict[Event, bool] = {}
-    for group in by_job.keys() & outputs.keys():
-        is_late |= lateness(by_job[group], outputs[group], plans)
-    for event in (event for record in accounts.records for event in record.events if event.account == "counted"):
-        late = is_late.get(event.twin or event)
-        if late is not None:
-            event.book("correction" if late else "result", event.detail or ("late" if late else ""))
+    told = {group: lateness(by_job[group], outputs[group], plans) for group in by_job.keys() & outputs.keys()}
+    accounts.records = [part for record in accounts.records for part in _told(record, told)]
+
+
+def _told(record: Traced, told: Mapping[Group, Lateness]) -> list[Traced]:
+    """Book the counted events of a record. A bundle has at most one, and may fall into parts."""
+    for at, event in enumerate(record.events):
+        if event.account != "counted" or (bounds := told.get((event.key, event.start))) is None:
+            continue
+        of_job = event.twin or event
+        assert of_job.source is not None
+        topic, partition, offset = of_job.source.position
+        punctual_end, late_begin = bounds.get((topic, partition), UNTOLD)
+        if of_job.alike is None:
+            _book(event, offset < punctual_end, offset >= late_begin)
+            continue
+        offsets = of_job.alike.of_records("position") & MAX_OFFSET
+        parts = []
+        for members in grouped(np.searchsorted([punctual_end, late_begin], offsets, "right")):
+            parts.append(part := record.only(members))
+            _book(part.events[at], offsets[members[0]] < punctual_end, offsets[members[0]] >= late_begin)
+        return parts
+    return [record]
+
+
+def _book(event: Event, is_punctual: bool, is_late: bool) -> None:
+    if is_late:
+        event.book("correction", event.detail or "late")
+    elif is_punctual:
+        event.book("result", event.detail)

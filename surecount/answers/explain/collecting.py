@@ -6,13 +6,14 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import groupby
 from statistics import median_low
-from typing import Any
+from typing import Any, NamedTuple
 
 from confluent_kafka import Message
 
 from surecount.answers.explain import prefilter
 from surecount.answers.explain.judging import Batch, Judge
 from surecount.answers.explain.records import Position, Question, Seen, Story
+from surecount.answers.explain.shelf import Source
 from surecount.audit.outputs.contents import PREFIX, Headers, envelope_size, header, headers_of
 from surecount.audit.outputs.results import MalformedError
 from surecount.audit.records.plans import AggregatePlan
@@ -30,7 +31,6 @@ from surecount.history.journal.entries import EventId, Origin, Recount
 from surecount.history.kept import CommittedFates, read_at, without_markers
 from surecount.history.versions import NO_PAST, ConfigVersion, ConfigVersions, Past
 from surecount.model.config import Pipeline
-from surecount.model.registry.schemas import HEADER
 from surecount.model.spec import MAIN_PATHWAY
 
 _OFFSET = f"{PREFIX}offset"
@@ -55,6 +55,15 @@ class Choice:
     origins: Collection[Origin] | None = None
 
 
+class Origins(NamedTuple):
+    """Some records by columns: their own ``offsets``, their origins, and ingest's watermarks."""
+
+    offsets: list[int]
+    sources: list[Source]
+    stated_offsets: list[int]
+    watermarks: list[int | None]
+
+
 class Topics:
     """The topics of a pipeline by their roles, and the origins of their records."""
 
@@ -73,19 +82,36 @@ class Topics:
 
     def origin_of(self, message: Message) -> Origin:
         """The origin of a record. If its headers do not state one, that is its own position."""
-        topic, partition = message.topic() or "", message.partition() or 0
+        topic = message.topic() or ""
+        return self._origin(message, topic, headers_of(message) if self._states_origins(topic) else {})
+
+    def origins_of(self, messages: Sequence[Message]) -> Origins:
+        """The origins of some records of one partition."""
+        topic, offsets = messages[0].topic() or "", [*map(offset_of, messages)]
+        watermarks: list[int | None] = [None] * len(messages)
+        if not self._states_origins(topic):
+            return Origins(offsets, [self.origin_of(messages[0])[:3]] * len(messages), offsets, watermarks)
+        headers = [*map(headers_of, messages)]
+        origins = [self._origin(message, topic, own) for message, own in zip(messages, headers, strict=True)]
+        if topic == self.clean:
+            watermarks = [_number(own, "watermark") for own in headers]
+        return Origins(offsets, [one[:3] for one in origins], [one.offset for one in origins], watermarks)
+
+    def _states_origins(self, topic: str) -> bool:
+        return topic in self.relays or topic not in self.raw
+
+    def _origin(self, message: Message, topic: str, headers: Headers) -> Origin:
         pathway = self.raw.get(topic, MAIN_PATHWAY)
         try:
             if topic in self.relays:
-                number, offset, _, source = header(headers_of(message), "relayed").split(" ")
+                number, offset, _, source = header(headers, "relayed").split(" ")
                 return Origin(pathway, source, int(number), int(offset))
             if topic not in self.raw:
-                headers = headers_of(message)
-                source, number, offset = (header(headers, name) for name in ("topic", "partition", "offset"))
-                return Origin(_text(headers, "pathway") or pathway, source, int(number), int(offset))
+                source, number = header(headers, "topic"), header(headers, "partition")
+                return Origin(_text(headers, "pathway") or pathway, source, int(number), int(header(headers, "offset")))
         except (MalformedError, ValueError):
             pass
-        return Origin(pathway, topic, partition, offset_of(message))
+        return Origin(pathway, topic, message.partition() or 0, offset_of(message))
 
 
 class Judges:
@@ -155,7 +181,8 @@ class Collector:
         if fates is None:
             return False
         valid = [seen for story in self.stories.values() for seen in story.copies if seen.verdict.is_accepted]
-        undecided = sorted((seen for seen in valid if seen.fate in (None, UNREAD)), key=lambda seen: seen.position)
+        alone = (seen for seen in valid if self.stories[seen.origin].bundle is None)  # a bundle has its fate
+        undecided = sorted((seen for seen in alone if seen.fate in (None, UNREAD)), key=lambda seen: seen.position)
         for partition, (*several,) in groupby(undecided, lambda seen: seen.position[:2]):
             codes = fates.of(partition, [seen.position[2] for seen in several])
             for seen, code in zip(several, codes.tolist(), strict=True):
@@ -165,11 +192,12 @@ class Collector:
         return any(seen.fate == UNKNOWN and seen.position not in self.given_up for seen in valid)
 
     def not_clean(self, ingested: Mapping[TopicPartition, int]) -> list[int]:
-        """The event times of valid records that ingest has read, and of whose event no clean record was found."""
+        """The first and last times of valid records that ingest has read, and whose event lacks a clean record."""
         clean = {story.first.verdict.event_id for story in self.stories.values() if story.inputs} - {None}
         raw = (story.raw for story in self.stories.values() if story.raw and not (story.inputs or story.reject))
         read = (seen.verdict for seen in raw if seen.position[2] < ingested.get(seen.position[:2], 0))
-        return [event.time for verdict in read if verdict.event_id not in clean for event in verdict.events]
+        events = (event for verdict in read if verdict.event_id not in clean for event in verdict.events)
+        return [time for event in events for time in event.time_bounds]
 
     def needles(self, choice: Choice) -> Needles:
         """Bytes of which each chosen record has one."""
@@ -233,29 +261,39 @@ class Collector:
             rows = sorted({row for one in judges for row in one.asked(batch, choice.question)})
         elif choice.ids is not None:
             rows = sorted({row for one in judges for row in one.with_ids(batch, choice.ids)})
-        if not rows:
-            return
-        batch = batch.only(rows)
-        own, *others = (one.verdicts(batch, self._aggregates) for one in judges)
-        for at, row in enumerate(rows):
-            message = messages[row]
-            position = message.topic() or "", message.partition() or 0, offset_of(message)
-            recounted = {number: verdicts[at] for number, verdicts in zip(self._recounts, others, strict=True)}
-            origin = self._topics.origin_of(message)
-            seen = Seen(origin, position, batch.timestamps[at], batch.values[at], own[at], recounted)
-            seen.schema_header = batch.envelopes[at].headers.get(HEADER) if batch.envelopes else None
-            self._keep(seen, message)
+        if rows:
+            self._keep(judge, batch.only(rows), [messages[row] for row in rows], choice)
+
+    def _keep(self, judge: Judge, batch: Batch, messages: Sequence[Message], choice: Choice) -> None:  # noqa: ARG002
+        """Keep the chosen records of one partition. Raises TooManyError."""
+        for seen in self._seen(judge, batch, messages):
+            self._add(seen)
         if len(self.stories) > MAX_RECORDS:
             raise TooManyError
 
-    def _keep(self, seen: Seen, message: Message) -> None:
+    def _seen(self, judge: Judge, batch: Batch, messages: Sequence[Message]) -> list[Seen]:
+        """Judge records of one partition. Rejects may add to ``given_up``."""
+        topic, partition = messages[0].topic() or "", messages[0].partition() or 0
+        own, *others = (one.verdicts(batch, self._aggregates) for one in (judge, *self._recounts.values()))
+        read, schema_headers = self._topics.origins_of(messages), batch.schema_headers()
+        found = []
+        for at, message in enumerate(messages):
+            origin, position = Origin(*read.sources[at], read.stated_offsets[at]), (topic, partition, read.offsets[at])
+            recounted = {number: verdicts[at] for number, verdicts in zip(self._recounts, others, strict=True)}
+            seen = Seen(origin, position, batch.timestamps[at], batch.values[at], own[at], recounted)
+            seen.watermark, seen.schema_header = read.watermarks[at], schema_headers[at]
+            if topic == self._topics.rejects:
+                seen.refusal = _refusal(headers_of(message))
+                if refused_at := read_at(_text(headers_of(message), "read_at")):
+                    self.given_up[refused_at] = seen.refusal
+            found.append(seen)
+        return found
+
+    def _add(self, seen: Seen) -> None:
+        """Add a record to the story of its origin."""
         story, topic = self.stories.setdefault(seen.origin, Story()), seen.position[0]
         if topic == self._topics.rejects:
-            seen.refusal, story.reject = _refusal(headers_of(message)), seen
-            if position := read_at(_text(headers_of(message), "read_at")):
-                self.given_up[position] = seen.refusal
-        if topic == self._topics.clean:
-            seen.watermark = _number(headers_of(message), "watermark")
+            story.reject = seen
         if topic in self._topics.raw:
             story.raw = story.raw or seen
         if topic not in self._topics.inputs or any(

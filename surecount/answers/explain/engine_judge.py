@@ -20,6 +20,7 @@ from surecount.engine.decoding import decode
 from surecount.engine.decoding.rejected import reason_of
 from surecount.engine.fields.arrow_columns import WIDE
 from surecount.engine.fields.envelopes import Envelopes
+from surecount.engine.fields.scanning import scan
 from surecount.engine.windowing import window_bounds
 from surecount.history.journal.entries import EventId
 from surecount.model.spec import Spec
@@ -28,7 +29,7 @@ from surecount.model.spec import Spec
 class EngineJudge(Judge):
     """A judge with the engine's decoder and windows. Of the audit it takes only types, and its wait for Retry.
 
-    Without the JVM's scanner, the engine reads JSON slowly. So a search first rules out records by a plain parser.
+    The engine takes several times as long for JSON as a plain parser, so a search first rules out records by that.
     """
 
     _sought: tuple[Collection[EventId], Mapping[str, Collection[Any]]] = (), {}
@@ -85,8 +86,14 @@ class EngineReader:
     def _decode(
         self, values: Sequence[bytes | None], timestamps_ms: Sequence[int], envelopes: Sequence[Envelope]
     ) -> tuple[decode.Columns, list[decode.Rejected]]:
-        arrays = pa.array(values, pa.binary()), np.array(timestamps_ms, np.int64)
-        batch = decode.Batch(*arrays, envelopes=_as_columns(envelopes) if envelopes else None)
+        array = pa.array(values, pa.binary())
+        has_headers = np.array([bool(one.headers) for one in envelopes] or [False] * len(values), bool)
+        batch = decode.Batch(
+            array,
+            np.array(timestamps_ms, np.int64),
+            tokens=scan(self.spec, array, has_headers),
+            envelopes=_as_columns(envelopes) if envelopes else None,
+        )
         return retried(lambda: self._decoder(batch))
 
     def _events(self, columns: decode.Columns) -> Judged:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from statistics import median_low
 from typing import Literal
@@ -13,8 +13,10 @@ from confluent_kafka import Message
 from surecount._util import clock
 from surecount.answers.explain.accounts import Accountant, Accounts
 from surecount.answers.explain.balance import Balance, balance, tell_late
-from surecount.answers.explain.collecting import MAX_RECORDS, Choice, Collector, Judges, TooManyError, stated_offset
+from surecount.answers.explain.bundling import Bundler
+from surecount.answers.explain.collecting import MAX_RECORDS, Choice, Judges, TooManyError, stated_offset
 from surecount.answers.explain.deletions import Lack, LostOutputs, of_records
+from surecount.answers.explain.listing import ids_of, in_order
 from surecount.answers.explain.reading import Moment, Reading
 from surecount.answers.explain.records import Gap, Question, Traced
 from surecount.answers.explain.search import Interval, Intervals, Search, Steps, merged, within
@@ -24,7 +26,7 @@ from surecount.audit.records.windows import windows_of
 from surecount.cluster.kafka.alignment import Run
 from surecount.cluster.kafka.partition import TopicPartition
 from surecount.errors import DeniedError
-from surecount.history.journal.entries import EventId, offsets
+from surecount.history.journal.entries import EventId, Origin, offsets
 from surecount.history.scope import since
 from surecount.history.versions import History
 from surecount.model.spec import DAY_MS, FOREVER, NEVER
@@ -43,12 +45,13 @@ _PATIENCE_S = 30.0
 class Proof:
     """The records of a question, and whether they add up to what was written.
 
+    ``bundled`` has the records in no order, and one for each bundle.
     ``verdict`` is ``open`` if only open windows have records. ``read`` has the offsets that were read of ``bounds``.
     ``unreadable`` is the number of rejects among those whose key or event time cannot be read.
     ``deleted_until`` has a time for the topics in ``deleted``. The statements of ``periods`` stand in for outputs.
     """
 
-    records: list[Traced]
+    bundled: list[Traced]
     verdict: Literal["adds_up", "deleted", "differs", "open"]
     why: str
     deleted: list[Gap]
@@ -61,14 +64,24 @@ class Proof:
     deleted_until: Mapping[str, int] = field(default_factory=dict)
     periods: Sequence[str] = ()
 
+    def records(self, limit: int | None = None) -> list[Traced]:
+        """The first so many records, by event time and origin."""
+        return in_order(self.bundled, limit)
+
 
 class Inquiry:
-    """Answers one question."""
+    """Answers one question. The records with the origins ``apart`` are in no bundle."""
 
     def __init__(
-        self, reading: Reading, judges: Judges, question: Question, steps: Steps, history: History | None = None
+        self,
+        reading: Reading,
+        judges: Judges,
+        question: Question,
+        steps: Steps,
+        history: History | None = None,
+        apart: Collection[Origin] = (),
     ) -> None:
-        self._history = history or {}
+        self._history, self._apart = history or {}, apart
         self._reading, self._judges, self._question, self._steps = reading, judges, question, steps
         self._notes: list[str] = []
         self._begin(reading.look())
@@ -78,7 +91,7 @@ class Inquiry:
         self._topics, self._names = now.topics, now.topics.pipeline.topics
         self._recounts = [entry for entry in now.journal.recounts if any(map(question.meets, entry.spans))]
         self._plans = self._judges.plans(question.aggregate, self._recounts)
-        self._collector = Collector(now.topics, self._judges, self._recounts, [question.aggregate])
+        self._collector = Bundler(now.topics, self._judges, self._recounts, question.aggregate, self._apart)
         self._take, self._needles = self._collector.taker(Choice(question)), self._collector.needles(Choice(question))
         self._reading.expect(now.whole({*self._topics.inputs, *self._topics.raw}), self._needles)
         self._outputs = Outputs(question, self._plans)
@@ -113,7 +126,7 @@ class Inquiry:
         if self._topics.pipeline.source.remember is not None and self._read_sent_again():
             accounts, found = self._compare()
         if found.differences and self._recounts:  # the copy that a recount has chosen may have another key or time
-            self._read_copies(record.event_id for record in accounts.records if record.counted)
+            self._read_copies([record for record in accounts.records if record.counted])
             accounts, found = self._compare()
         if accounts.unexplained:
             self._read_copies(accounts.unexplained)
@@ -164,6 +177,7 @@ class Inquiry:
         step = max(1, min(self._steps.whole, self._topics.pipeline.performance.batch_records) // 8 // len(chosen))
         middle, before, after = (self._question.begin + self._end) // 2, 0, 0
         for _ in range(_EDGE_STEPS):
+            self._gather()
             times = self._collector.not_clean(self._now.ingested)
             if not times:
                 return
@@ -298,16 +312,22 @@ class Inquiry:
         self._read_records(around(self._needed()))
         self._reading.read(self._now, around([self._topics.rejects]), self._take_rejects, self._read)
 
-    def _read_copies(self, ids: Iterable[EventId | None]) -> None:
-        """Read again what was read, for the records with some ids and any key and time."""
-        if new := {*filter(None, ids)} - self._sought:
+    def _read_copies(self, records: Sequence[Traced]) -> None:
+        """Read again what was read, for the ids of some records, with any key and time."""
+        if new := ids_of(records) - self._sought:
             self._sought |= new
             wanted = {partition: some for partition, some in self._read.items() if partition[0] in self._needed()}
             take, needles = self._collector.taker(Choice(ids=new)), self._collector.needles(Choice(ids=new))
             self._reading.read(self._now, wanted, take, needles=needles)
 
+    def _gather(self) -> None:
+        """Make the stories. :meth:`_read_sent_again` asks each for its leaf, and whether it is at a likely offset."""
+        edges = [(*partition, edge) for partition, some in self._likely.items() for one in some for edge in one]
+        self._collector.gather(self._now, edges, self._steps.leaf)
+
     def _compare(self) -> tuple[Accounts, Balance]:
         now, collector, cut = self._now, self._collector, self._reading.cut
+        self._gather()
         self._lacks_fates = collector.look_up(now.fates)
         stories, given_up = collector.stories, collector.given_up
         accountant = Accountant(self._topics, now.journal, self._recounts, stories, given_up, now.ingested)
@@ -346,12 +366,11 @@ class Inquiry:
             verdict, why, lack = "open", "the windows are open: nothing is written yet to compare with", Lack()
         else:
             verdict, why, lack = "adds_up", "the records add up to what was written", Lack()
-        records = sorted(accounts.records, key=lambda record: (record.event_time, record.origin))
         bounds = {partition: [whole] for partition, whole in self._now.bounds.items()}
         read = {one: some for one in bounds if (some := within(self._read.get(one, ()), bounds[one][0]))}
         return Proof(
-            records, verdict, why, lack.gaps, found, self._plans, read, bounds, self._unreadable, notes, lack.until,
-            [close.name for close in lost.periods],
+            accounts.records, verdict, why, lack.gaps, found, self._plans, read, bounds, self._unreadable, notes,
+            lack.until, [close.name for close in lost.periods],
         )  # fmt: skip
 
 

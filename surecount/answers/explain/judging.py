@@ -2,23 +2,26 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Collection, Hashable, Iterator, Sequence
+from dataclasses import dataclass, field, replace
 from functools import cached_property
-from typing import Any, Protocol
+from itertools import repeat
+from typing import Any, NamedTuple, Protocol
 
 import numpy as np
 
 from surecount.answers.explain.records import Event, Question, Verdict
+from surecount.answers.explain.shelf import Column, compact
 from surecount.audit.records import plans
 from surecount.audit.records.judged import Judged
-from surecount.audit.records.plans import AggregatePlan
+from surecount.audit.records.plans import AggregatePlan, Key
 from surecount.audit.records.rules import Envelope
 from surecount.audit.records.truth import Truth
-from surecount.audit.records.wide_ints import Ints
+from surecount.audit.records.wide_ints import Ints, Mask
 from surecount.audit.records.windows import windows_of
 from surecount.history.journal.entries import EventId
 from surecount.model.config import Pipeline
+from surecount.model.registry.schemas import HEADER
 from surecount.model.spec import FOREVER, Aggregate, Spec
 
 
@@ -34,20 +37,93 @@ class RecordReader(Protocol):
 
 @dataclass(frozen=True)
 class Batch:
-    """Records by columns. ``envelopes`` is empty if no configuration reads them."""
+    """Records by columns. ``envelopes`` is empty if no configuration reads them. No part is judged twice."""
 
     values: Sequence[bytes | None]
     timestamps: Sequence[int]
     envelopes: Sequence[Envelope] = ()
+    _parts: dict[tuple[int, ...], Batch] = field(default_factory=dict, init=False, repr=False)
+    _judged: dict[RecordReader, Judged] = field(default_factory=dict, init=False, repr=False)
 
     def only(self, rows: Sequence[int]) -> Batch:
-        """Some of its records."""
-        envelopes = [self.envelopes[row] for row in rows] if self.envelopes else ()
-        return Batch([self.values[row] for row in rows], [self.timestamps[row] for row in rows], envelopes)
+        """Some of its records. ``rows`` ascend."""
+        if len(rows) == len(self.values):
+            return self
+        if (part := self._parts.get(key := tuple(rows))) is None:
+            envelopes = [self.envelopes[row] for row in rows] if self.envelopes else ()
+            part = Batch([self.values[row] for row in rows], [self.timestamps[row] for row in rows], envelopes)
+            self._parts[key] = part
+        return part
 
     def judged(self, truth: RecordReader) -> Judged:
         """The verdicts of a reader."""
-        return truth.judge_columns(self.values, self.timestamps, self.envelopes)
+        if truth not in self._judged:
+            self._judged[truth] = truth.judge_columns(self.values, self.timestamps, self.envelopes)
+        return self._judged[truth]
+
+    def schema_headers(self) -> list[str | bytes | None]:
+        """The header with the id of each record's schema."""
+        return [envelope.headers.get(HEADER) for envelope in self.envelopes] or [None] * len(self.values)
+
+
+class _Placed(NamedTuple):
+    """The events of an aggregate by columns. ``records`` has the number of the record of each."""
+
+    plan: AggregatePlan
+    records: Ints
+    keys: list[Key]
+    starts: Ints
+    ends: Ints
+    times: Ints
+    values: dict[str, list[Any]]
+
+    def events(self) -> Iterator[tuple[int, Event]]:
+        """Each event, with the number of its record."""
+        columns = (column.tolist() for column in (self.records, self.starts, self.ends, self.times))
+        for at, (key, record, start, end, time) in enumerate(zip(self.keys, *columns, strict=True)):
+            values = {name: column[at] for name, column in self.values.items()}
+            yield record, Event(self.plan.name, self.plan, key, start, end, time, values)
+
+
+class Form(NamedTuple):
+    """A verdict with at most one event, but without its id, time and values.
+
+    ``window`` is the event's key, start and end. It ``counts``, or else it is near.
+    """
+
+    judge: Judge
+    aggregate: str
+    reason: str | None
+    is_accepted: bool
+    has_id: bool
+    counts: bool
+    window: tuple[Key, int, int] | None
+
+    @property
+    def measured(self) -> list[str]:
+        """The fields of which its event has values."""
+        return [one.field.name for one in self.judge.plans[self.aggregate].measures] if self.counts else []
+
+    def verdict(self, time: int, values: dict[str, Any], event_id: EventId | None) -> Verdict:
+        """The verdict on one record."""
+        verdict = Verdict([], [], self.reason, self.is_accepted, event_id)
+        if self.window is not None:
+            event = Event(self.aggregate, self.judge.plans[self.aggregate], *self.window, time, values)
+            (verdict.events if self.counts else verdict.near).append(event)
+        return verdict
+
+
+class VerdictColumns(NamedTuple):
+    """The verdicts on records, for one aggregate. They do not hold for a record that ``has_several`` events.
+
+    ``forms`` are plain tuples with the members of :class:`Form`, which are many times faster to make.
+    """
+
+    forms: list[tuple[Hashable, ...]]
+    ids: list[EventId | None]
+    times: Ints
+    values: dict[str, Column]
+    has_several: Mask
 
 
 class Judge:
@@ -131,56 +207,83 @@ class Judge:
         accepted, ids = judged.accepted.tolist(), self.ids(batch, judged)
         verdicts = [Verdict([], [], judged.rejected.get(row), accepted[row], ids[row]) for row in range(len(ids))]
         for plan in (plan for name, plan in self.plans.items() if aggregates is None or name in aggregates):
-            for row, event in self._events(judged, plan, plan.number, with_values=True):
+            for row, event in self._placed(judged, plan, plan.number, with_values=True).events():
                 verdicts[row].events.append(event)
-            if rest := np.flatnonzero(~judged.wanted[plan.number]).tolist():
-                for row, event in self._events(
-                    batch.only(rest).judged(self._keys(plan.name)), plan, 0, with_values=False
-                ):
-                    verdicts[rest[row]].near.append(event)
+            for row, event in near.events() if (near := self._near(batch, plan)) else ():
+                verdicts[row].near.append(event)
         return verdicts
+
+    def columns(self, batch: Batch, aggregate: str) -> VerdictColumns:
+        """What :meth:`verdicts` gives for one aggregate, by columns."""
+        judged, size = batch.judged(self.truth), len(batch.values)
+        ids = self.ids(batch, judged)
+        times, events, counts = np.zeros(size, np.int64), np.zeros(size, np.int64), np.zeros(size, bool)
+        windows = np.full(size, None, object)
+        values: dict[str, Column] = {}
+        if (plan := self.plans.get(aggregate)) is not None:
+            counted = self._placed(judged, plan, plan.number, with_values=True)
+            counts[counted.records] = True
+            for placed in filter(None, (counted, self._near(batch, plan))):
+                events += np.bincount(placed.records, minlength=size)
+                times[placed.records] = placed.times
+                each = zip(placed.keys, placed.starts.tolist(), placed.ends.tolist(), strict=True)
+                windows[placed.records] = np.fromiter(each, object, len(placed.keys))
+            for name, column in counted.values.items() if len(counted.records) else ():
+                exact = compact(column)
+                values[name] = np.zeros(size, exact.dtype)
+                values[name][counted.records] = exact
+        reasons, have_ids = map(judged.rejected.get, range(size)), map(bool, ids)
+        members = reasons, judged.accepted.tolist(), have_ids, counts.tolist(), windows.tolist()
+        return VerdictColumns([*zip(repeat(self), repeat(aggregate), *members)], ids, times, values, events > 1)
 
     def events(self, batch: Batch, aggregates: Collection[str]) -> Iterator[tuple[int, Event]]:
         """The events that count in some aggregates, each with the number of its record."""
         judged = batch.judged(self.truth)
         for name, plan in self.plans.items():
             if name in aggregates:
-                yield from self._events(judged, plan, plan.number, with_values=True)
+                yield from self._placed(judged, plan, plan.number, with_values=True).events()
 
     def _asked(self, judged: Judged, plan: AggregatePlan, number: int, question: Question) -> list[int]:
         counted = judged.counted
         rows = np.flatnonzero(counted.wanted[number])
         starts, _ = self._windows(plan, counted.times[rows])
         chosen: list[int] = rows[(question.begin <= starts) & (starts < question.end)].tolist()
-        for field in plan.keys:
-            if (allowed := question.allowed.get(field.name)) is not None:
-                column = counted.columns[field]
+        for key in plan.keys:
+            if (allowed := question.allowed.get(key.name)) is not None:
+                column = counted.columns[key]
                 chosen = [row for row in chosen if column[row] in allowed]
         return chosen if judged.events is None else judged.of_events[chosen].tolist()
 
-    def _events(
-        self, judged: Judged, plan: AggregatePlan, number: int, *, with_values: bool
-    ) -> Iterator[tuple[int, Event]]:
-        """The events that count in an aggregate, each with the number of its record."""
+    def _near(self, batch: Batch, plan: AggregatePlan) -> _Placed | None:
+        """Where the records belong that do not count in an aggregate. None if all count."""
+        rest = np.flatnonzero(~batch.judged(self.truth).wanted[plan.number])
+        if not len(rest):
+            return None
+        placed = self._placed(batch.only(rest.tolist()).judged(self._keys(plan.name)), plan, 0, with_values=False)
+        return placed._replace(records=rest[placed.records])
+
+    def _placed(self, judged: Judged, plan: AggregatePlan, number: int, *, with_values: bool) -> _Placed:
+        """The events that count in an aggregate."""
         counted = judged.counted
         rows = np.flatnonzero(counted.wanted[number])
         times = counted.times[rows]
         starts, ends = self._windows(plan, times)
         records = rows if judged.events is None else judged.of_events[rows]
-        keys = [counted.columns[field] for field in plan.keys]
-        measured = {one.field.name: counted.columns[one.field] for one in plan.measures} if with_values else {}
-        columns = (column.tolist() for column in (records, rows, starts, ends, times))
-        for record, row, start, end, time in zip(*columns, strict=True):
-            values = {name: column[row] for name, column in measured.items()}
-            yield record, Event(plan.name, plan, tuple([column[row] for column in keys]), start, end, time, values)
+        keys = [*zip(*(counted.column(number, key) for key in plan.keys), strict=True)] or [()] * len(rows)
+        values = {one.field.name: counted.column(number, one.field) for one in plan.measures} if with_values else {}
+        return _Placed(plan, records, keys, starts, ends, times, values)
 
 
 def _ids_of(judged: Judged, spec: Spec) -> list[EventId | None]:
     if not spec.event_id:
         return [None] * len(judged.times)
-    rows = zip(judged.accepted.tolist(), *(judged.columns[field] for field in spec.event_id), strict=True)
-    return [tuple(map(_text, values)) if is_accepted else None for is_accepted, *values in rows]
+    ids: list[EventId | None] = [*zip(*(_texts(judged.columns[part]) for part in spec.event_id), strict=True)]
+    for row in np.flatnonzero(~judged.accepted).tolist():
+        ids[row] = None
+    return ids
 
 
-def _text(value: Any) -> str:
-    return str(value).lower() if isinstance(value, bool) else str(value)
+def _texts(values: list[Any]) -> list[str]:
+    if bool in {*map(type, values)}:
+        return [str(value).lower() if isinstance(value, bool) else str(value) for value in values]
+    return [*map(str, values)]

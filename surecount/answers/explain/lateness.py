@@ -7,88 +7,140 @@ partition, and together they have the count and the sums of the corrections. Oft
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from itertools import accumulate, groupby
+from itertools import accumulate
 from operator import add
+from typing import Any
 
-from surecount.answers.explain.records import Event, Seen
+import numpy as np
+
+from surecount.answers.explain.records import Event
+from surecount.answers.explain.shelf import MAX_OFFSET, Column
 from surecount.answers.explain.totals import Totals, units
 from surecount.answers.explain.written import Written
 from surecount.audit.records.plans import AggregatePlan
+from surecount.cluster.kafka.partition import TopicPartition
 from surecount.history.outputs.totals import MEMBERS
+from surecount.model.spec import Field
 
 Vector = tuple[int, ...]
 """A count, then some sums."""
+Lateness = dict[TopicPartition, tuple[int, int]]
+"""For each partition, the offset before which records were in time, and the offset from which they were late."""
+
+_NO_OFFSET = (1 << 63) - 1
+UNTOLD = 0, _NO_OFFSET
 
 _MAX_STEPS = 300_000
 _CLOCKS_MS = 1_000
 """By so much the clocks of a producer and a job may differ."""
 
 
-def lateness(events: Sequence[Event], written: Written, plans: Sequence[AggregatePlan]) -> dict[Event, bool]:
-    """Whether each event that the job has counted was late. Those of which it cannot be told are left out."""
+def lateness(events: Sequence[Event], written: Written, plans: Sequence[AggregatePlan]) -> Lateness:
+    """Which events that the job has counted were late. Partitions of which nothing can be told are left out."""
+    by_partition: dict[TopicPartition, list[Event]] = {}
+    for event in events:
+        assert event.source is not None
+        by_partition.setdefault(event.source.position[:2], []).append(event)
+    count = sum(event.count for event in events)
     if not (written.results and written.corrections):
-        is_late = bool(written.corrections)
         counted = sum(output.value["count"] for output in (*written.results, *written.corrections))
-        return dict.fromkeys(events, is_late) if len(events) <= counted else {}
+        bound = 0 if written.corrections else _NO_OFFSET
+        return dict.fromkeys(by_partition, (bound, bound)) if count <= counted else {}
     late = Totals(*plans)
     for correction in written.corrections:
         late.add_output(correction.value)
-    if len(events) != late.count + sum(result.value["count"] for result in written.results):
+    if count != late.count + sum(result.value["count"] for result in written.results):
         return {}
     sums, errors = late.sums, late.errors
     names = [name for name in sums if name[0] not in MEMBERS and name not in late.inexact]
-
-    def vector(several: Sequence[Event]) -> Vector:
-        added = (sum(units(late.fields[name], event.values.get(name[1])) for event in several) for name in names)
-        return len(several), *added
 
     def fits(total: Vector) -> bool:
         pairs = zip(names, total[1:], strict=True)
         return total[0] == late.count and all(2 * abs(sums[name] - own) <= errors.get(name, 0) for name, own in pairs)
 
-    partitions = _newest_first(events)
-    zero = vector([])
-    tails = [[*accumulate((vector(own) for _, own in records), _plus, initial=zero)] for records in partitions]
+    partitions = {partition: _Records(by_partition[partition]) for partition in sorted(by_partition, reverse=True)}
+    tails = [records.tails([late.fields[name] for name in names], late.count) for records in partitions.values()]
     closed_ms = max(result.written_ms for result in written.results) + _CLOCKS_MS
-    likely = [_likely(records, closed_ms) for records in partitions]
-    any_length = [range(len(records) + 1) for records in partitions]
+    likely = [records.likely(closed_ms) for records in partitions.values()]
+    any_length = [range(len(tail)) for tail in tails]
     lengths = _fitting(tails, likely, late.count, fits) or _fitting(tails, any_length, late.count, fits) or []
-    found: dict[Event, bool] = {}
-    for records, fitting in zip(partitions, lengths, strict=False):
-        found |= {event: True for _, own in records[: min(fitting)] for event in own}
-        found |= {event: False for _, own in records[max(fitting) :] for event in own}
-    return found
+    return {
+        partition: (records.begin_of(max(fitting)), records.begin_of(min(fitting)))
+        for (partition, records), fitting in zip(partitions.items(), lengths, strict=False)
+    }
 
 
 def _plus(one: Vector, other: Vector) -> Vector:
     return tuple(map(add, one, other))
 
 
-def _newest_first(events: Sequence[Event]) -> list[list[tuple[Seen, list[Event]]]]:
-    """The records of each partition, with their events."""
-    by_record: dict[Seen, list[Event]] = {}
-    for event in events:
-        assert event.source is not None
-        by_record.setdefault(event.source, []).append(event)
-    records = sorted(by_record.items(), key=lambda item: item[0].position, reverse=True)
-    return [[*several] for _, several in groupby(records, key=lambda item: item[0].position[:2])]
+class _Records:
+    """The records of some events of one partition, the newest first."""
 
+    def __init__(self, events: Sequence[Event]) -> None:
+        self._alone = [event for event in events if event.alike is None]
+        self._bundled = [(event, event.alike) for event in events if event.alike is not None]
+        sources = [event.source for event in self._alone if event.source]
+        offsets = self._column([seen.position[2] for seen in sources], "position")
+        offsets[len(sources) :] &= MAX_OFFSET
+        self._order = np.argsort(-offsets, kind="stable")
+        # A record of a transform may have several events.
+        self._begins = np.flatnonzero(np.diff(offsets[self._order], prepend=-1))
+        firsts = self._order[self._begins]
+        self._offsets = offsets[firsts]
+        self._timestamps = self._column([seen.timestamp for seen in sources], "timestamp")[firsts]
+        self._watermarks = self._column([seen.watermark or 0 for seen in sources], "watermark")[firsts]
+        ordered = [*self._alone, *(event for event, _ in self._bundled)]
+        self._ends = np.repeat([event.end for event in ordered], [event.count for event in ordered])[firsts]
 
-def _likely(records: Sequence[tuple[Seen, list[Event]]], closed_ms: int) -> range:
-    """How many records of a partition may be late.
+    def _column(self, alone: Sequence[int], name: str) -> Column:
+        return np.concatenate([np.array(alone, np.int64), *(alike.of_records(name) for _, alike in self._bundled)])
 
-    One that was sent after the result is. One that ingest wrote before its watermark reached the window's end is not.
-    """
-    after = [at for at, (seen, _) in enumerate(records) if seen.timestamp > closed_ms]
-    before = (at for at, (seen, own) in enumerate(records) if seen.watermark and seen.watermark < own[0].end - 1)
-    return range(max(after, default=-1) + 1, next(before, len(records)) + 1)
+    def _newest_values(self, name: str, count: int) -> list[Any]:
+        """The values of a field in the newest so many events."""
+        columns = [np.array([event.values.get(name) for event in self._alone], object)]
+        is_wanted = np.zeros(len(self._order), bool)
+        is_wanted[self._order[:count]] = True
+        begin = len(self._alone)
+        columns[0] = columns[0][is_wanted[:begin]]
+        for event, alike in self._bundled:
+            wanted = alike.only(is_wanted[begin : begin + len(alike)])
+            columns.append(wanted.values(name).astype(object) if name in event.values else np.full(len(wanted), None))
+            begin += len(alike)
+        places = np.searchsorted(np.flatnonzero(is_wanted), self._order[:count])
+        values: list[Any] = np.concatenate(columns)[places].tolist()
+        return values
+
+    def begin_of(self, records: int) -> int:
+        """The first offset of the newest so many records."""
+        return int(self._offsets[records - 1]) if records else _NO_OFFSET
+
+    def tails(self, fields: Sequence[Field], most: int) -> list[Vector]:
+        """The vector of no record, of the newest one, of the newest two, and so on, up to ``most`` events."""
+        counts = np.append(self._begins, len(self._order))
+        counts = counts[counts <= most].tolist()
+        columns = [counts]
+        for field in fields:
+            sums = [*accumulate((units(field, one) for one in self._newest_values(field.name, most)), initial=0)]
+            columns.append([sums[count] for count in counts])
+        return [*zip(*columns, strict=True)]
+
+    def likely(self, closed_ms: int) -> range:
+        """How many records may be late.
+
+        One that was sent after the result is. One that ingest wrote before its watermark reached the window's end is
+        not.
+        """
+        after = np.flatnonzero(self._timestamps > closed_ms)
+        before = np.flatnonzero((self._watermarks != 0) & (self._watermarks < self._ends - 1))
+        return range(after.max(initial=-1) + 1, before.min(initial=len(self._offsets)) + 1)
 
 
 def _fitting(
     tails: Sequence[Sequence[Vector]], lengths: Sequence[range], count: int, fits: Callable[[Vector], bool]
 ) -> list[set[int]] | None:
     """For each partition, the numbers of late records that are part of a choice that fits. None if no choice does."""
-    choices = [[at for at in some if tail[at][0] <= count] for tail, some in zip(tails, lengths, strict=True)]
+    choices = [[*range(some.start, min(some.stop, len(tail)))] for tail, some in zip(tails, lengths, strict=True)]
     if not all(choices):
         return None
     reached, steps = [{tails[0][0]}], 0

@@ -9,9 +9,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from contextlib import suppress
-from functools import reduce
-from operator import getitem
 from typing import Any
 
 import orjson
@@ -81,13 +78,18 @@ def candidates(
     ]
 
     def is_ruled_out(row: int, value: bytes | None) -> bool:
-        with suppress(ValueError, LookupError, TypeError):
+        try:
             document = orjson.loads(value or b"")
             if spec.cloudevents is not None and envelopes:
                 document = _as_structured(document, envelopes[row], spec.cloudevents)
             for parts, kind, wanted in tests:
-                if type(found := reduce(getitem, parts, document)) is kind and found not in wanted:
+                found = document
+                for part in parts:
+                    found = found[part]
+                if type(found) is kind and found not in wanted:
                     return True
+        except (ValueError, LookupError, TypeError):
+            return False
         return False
 
     return [row for row, value in enumerate(values) if not (tests and is_ruled_out(row, value))]

@@ -26,7 +26,9 @@ from surecount.history.log import KafkaLog, Offsets
 from surecount.model.config import Pipeline
 
 _POLL_S = 0.1
-_GATHERED = 500
+_GATHERED = 4_000
+_MOST_GATHERED = 16_000
+"""Of all partitions together."""
 _WORTH_A_PROCESS = 200_000
 _WORTH_SHARING = 8_000
 _PART = 500_000
@@ -150,6 +152,9 @@ class Reading:
             some += run.messages
             if needles is None or len(some) >= _GATHERED:
                 take(Run(run.topic_partition, gathered.pop(run.topic_partition)))
+            elif sum(map(len, gathered.values())) >= _MOST_GATHERED:
+                fullest = max(gathered, key=lambda partition: len(gathered[partition]))
+                take(Run(fullest, gathered.pop(fullest)))
         for partition, messages in gathered.items():
             take(Run(partition, messages))
         for partition, intervals in left.items():

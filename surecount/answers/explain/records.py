@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any, Literal, NamedTuple
 
+from surecount.answers.explain.shelf import Alike, Bundle, Column
 from surecount.audit.records.plans import AggregatePlan, Key
 from surecount.history.journal.entries import EventId, Origin, Span
 
@@ -26,6 +27,7 @@ class Event:
     - ``values``: the measured fields by name, as the audit has them: a decimal is the integer at its scale
     - ``counts``: whether it is in the totals, or in an open window
     - ``source``: the record that the job has counted. ``twin``: the job's event that a recount has counted again.
+    - ``alike``: the events of a bundle, if it stands for these. Its own time and values then do not count.
     """
 
     aggregate: str
@@ -40,6 +42,20 @@ class Event:
     counts: bool = False
     source: Seen | None = field(default=None, repr=False)
     twin: Event | None = field(default=None, repr=False)
+    alike: Alike | None = field(default=None, repr=False)
+
+    @property
+    def count(self) -> int:
+        """The number of events that it stands for."""
+        return 1 if self.alike is None else len(self.alike)
+
+    @property
+    def time_bounds(self) -> tuple[int, int]:
+        """The first and the last time of the events that it stands for."""
+        if self.alike is None:
+            return self.time, self.time
+        times = self.alike.times()
+        return int(times.min()), int(times.max())
 
     def book(self, account: Account, detail: str = "") -> Event:
         """Put it into an account."""
@@ -86,12 +102,14 @@ class Story:
     """What was found of one origin. ``inputs`` are the records that the aggregate job reads.
 
     With inline deduplication these are the ``copies``, and ``inputs`` only those that it has counted.
+    It is also the story of all origins of its ``bundle``.
     """
 
     raw: Seen | None = None
     inputs: tuple[Seen, ...] = ()
     reject: Seen | None = None
     copies: tuple[Seen, ...] = ()
+    bundle: Bundle | None = None
 
     @property
     def first(self) -> Seen:
@@ -101,7 +119,10 @@ class Story:
 
 @dataclass(slots=True)
 class Traced:
-    """A record with its accounts. ``position`` is where the aggregate job has counted it, or else the raw one."""
+    """A record with its accounts. ``position`` is where the aggregate job has counted it, or else the raw one.
+
+    With a ``bundle``, it stands for all records of that, which :mod:`.listing` gives.
+    """
 
     origin: Origin
     position: Position
@@ -111,6 +132,18 @@ class Traced:
     value: bytes | None
     events: list[Event]
     schema_header: str | bytes | None = None
+    bundle: Bundle | None = None
+
+    @property
+    def count(self) -> int:
+        """The number of records that it stands for."""
+        return 1 if self.bundle is None else len(self.bundle)
+
+    def only(self, members: Column) -> Traced:
+        """A copy that stands for a part of its bundle."""
+        assert self.bundle is not None
+        events = [replace(event, alike=event.alike.only(members)) for event in self.events if event.alike]
+        return replace(self, events=events, bundle=self.bundle.only(members))
 
     @property
     def counted(self) -> list[Event]:

@@ -67,21 +67,25 @@ class Trail:
     def __exit__(self, *_: object) -> None:
         self.reading.close()
 
-    def of_question(self, question: Question, *, everything: bool = False) -> Proof:
-        """The records of a question, compared with what was written. With ``everything``, all offsets are read."""
-        with rare_garbage_collection():
-            return Inquiry(self.reading, self.judges, question, self._steps, self._history).answer(
-                everything=everything
-            )
+    def of_question(self, question: Question, *, everything: bool = False, apart: Collection[Origin] = ()) -> Proof:
+        """The records of a question, compared with what was written. With ``everything``, all offsets are read.
 
-    def of_windows(self, aggregate: str, begin: int, end: int, keys: Collection[Key] | None = None) -> Proof:
+        The records with the origins ``apart`` are in no bundle.
+        """
+        with rare_garbage_collection():
+            inquiry = Inquiry(self.reading, self.judges, question, self._steps, self._history, apart)
+            return inquiry.answer(everything=everything)
+
+    def of_windows(
+        self, aggregate: str, begin: int, end: int, keys: Collection[Key] | None = None, apart: Collection[Origin] = ()
+    ) -> Proof:
         """The records of some keys, or of all, in the windows that start from ``begin`` to before ``end``."""
         if keys is None:
-            return self.of_question(Question(aggregate, begin, end))
+            return self.of_question(Question(aggregate, begin, end), apart=apart)
         plans = self.judges.plans(aggregate)
         fields = plans[-1].keys if plans else ()
         allowed = {field.name: frozenset(key[at] for key in keys) for at, field in enumerate(fields)}
-        return self.of_question(Question(aggregate, begin, end, allowed, frozenset(keys)))
+        return self.of_question(Question(aggregate, begin, end, allowed, frozenset(keys)), apart=apart)
 
     def where_kept(self, ranges: Ranges, ids: Collection[EventId]) -> list[Ranges]:
         """The parts of some ranges that can have records with some ids which deduplication has kept."""

@@ -10,7 +10,7 @@ later. A measure's ``presence`` part tells these apart: it is None only then, an
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping
 from decimal import Decimal
 from fractions import Fraction
 from typing import Any, ClassVar, NoReturn
@@ -42,8 +42,11 @@ Name = tuple[str, str]
 Part = tuple[str, str]
 """A role and a field's name."""
 Parts = Mapping[Part, Any]
-Timed = Sequence[tuple[int, Any]]
-"""The event times in ms, and the values of a field, of the records that have one. A decimal is unscaled."""
+Timed = Iterable[tuple[int, Any]]
+"""The event times in ms, and the values of a field, of the records that have one, to be read once.
+
+A decimal is unscaled.
+"""
 
 LOWER_BOUND, NOT_MERGED, PARTIAL_MEASURES, UNSETTLED = "lower_bound", "not_merged", "partial_measures", "unsettled"
 """Members of rows that mark measures, as ``{kind: [field, …]}``."""
@@ -194,7 +197,8 @@ class _Max(Kind):
         return {(self.name, name): value, (self.presence, name): True}
 
     def of_records(self, field: Field, timed: Timed) -> Any:
-        return of_record(field, self.pick(value for _, value in timed)) if timed else None
+        picked = self.pick((value for _, value in timed), default=None)
+        return None if picked is None else of_record(field, picked)
 
     def pattern(self, number: str | None) -> str | None:
         return number and f"(?:null|{number})"
@@ -242,7 +246,8 @@ class _Avg(Additive):
         return {("avg_sum", name): value[0], ("avg_count", name): value[1]}
 
     def of_records(self, field: Field, timed: Timed) -> Any:
-        return sum_of_records(field, [value for _, value in timed]), len(timed)
+        values = [value for _, value in timed]
+        return sum_of_records(field, values), len(values)
 
     def sum_in(self, value: Any) -> Amount:
         return value[0]  # type: ignore[no-any-return]

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from fractions import Fraction
+from itertools import chain
 from typing import Any
 
 from surecount.history.outputs.measures import (
@@ -84,7 +85,7 @@ class Total:
     def of_events(events: Sequence[Any], plans: Iterable[Any] = ()) -> Total:
         """Count events, each with its ``time``, its ``values`` by field, and the measures of its own ``plan``.
 
-        The total has the measures of ``plans``, too.
+        An event stands for those that are ``alike``, unless that is None. The total has the measures of ``plans``, too.
         """
         by_plan: dict[int, list[Any]] = {}
         for event in events:
@@ -95,8 +96,9 @@ class Total:
         for plan, several in sorted(groups, key=lambda group: -len(group[0].measures)):
             for measure in plan.measures:
                 _, timed = measures.setdefault((measure.kind, name := measure.field.name), (measure.field, []))
-                timed += [(event.time, value) for event in several if (value := event.values.get(name)) is not None]
-        return Total.of_values(len(events), {name: KINDS[name[0]].of_records(*of) for name, of in measures.items()})
+                timed.append(_timed(several, name))
+        values = {name: KINDS[name[0]].of_records(of, chain(*timed)) for name, (of, timed) in measures.items()}
+        return Total.of_values(sum(1 if event.alike is None else len(event.alike) for event in events), values)
 
     @staticmethod
     def empty(aggregate: Aggregate) -> Total:
@@ -238,6 +240,16 @@ class Total:
             if additive and spelled[kind] is not None and (remainder := remainder_of(additive.sum_in(value))):
                 remainders.setdefault(kind, {})[name] = remainder
         return members | {REMAINDER: remainders} if remainders else members
+
+
+def _timed(events: Iterable[Any], name: str) -> Iterator[tuple[int, Any]]:
+    """The times and the values of a field, of those events that have one."""
+    for event in events:
+        if event.alike is None:
+            if (value := event.values.get(name)) is not None:
+                yield event.time, value
+        elif name in event.values:
+            yield from event.alike.timed(name)
 
 
 def read_sums(record: Mapping[str, Any]) -> dict[str, Amount]:

@@ -9,10 +9,11 @@ from itertools import groupby
 
 from surecount._util.wording import plural
 from surecount.answers.explain.collecting import TooManyError
+from surecount.answers.explain.records import Position
 from surecount.answers.explain.trail import Event, Traced, Trail
 from surecount.errors import SurecountError
 from surecount.history.deletions.outputs import deleted_outputs
-from surecount.history.journal.entries import Cut, Recount, Span, Void
+from surecount.history.journal.entries import Cut, Origin, Recount, Span, Void
 from surecount.history.journal.log import Journal
 from surecount.history.outputs.measures import KINDS
 from surecount.history.outputs.parsing import parse
@@ -122,18 +123,19 @@ class Windows:
         """Make a function that tells whether Kafka has all outputs of a window. Call it after they are read."""
         return deleted_outputs(self.pipeline, self.cut, self.journal, self.history).is_whole
 
-    def _events(self, cells: Iterable[Cell], void: Collection[object] = ()) -> dict[Cell, list[Event]]:
+    def _events(self, cells: Iterable[Cell], void: Collection[tuple[Origin, Position]] = ()) -> dict[Cell, list[Event]]:
         """The events that count in some cells, without those of the records with these origins and positions."""
         found: dict[Cell, list[Event]] = {cell: [] for cell in sorted(cells)}
+        apart = {origin for origin, _ in void}
         for near in _groups(found):
             keys = {tuple(parse(cell.key).values()) for cell in near}
             try:
-                proof = self.trail.of_windows(near[0].aggregate, near[0].start, near[-1].start + 1, keys)
+                proof = self.trail.of_windows(near[0].aggregate, near[0].start, near[-1].start + 1, keys, apart)
             except TooManyError as error:  # the counts and sums can be subtracted all the same
                 self.on_note(f"{near[0]}: {error.message}, so only `surecount recount` can settle it")
                 continue
             wanted = {*near}
-            for record in proof.records:
+            for record in proof.bundled:
                 for event in record.counted if (record.origin, record.position) not in void else ():
                     if (cell := _cell(event)) in wanted:
                         found[cell].append(event)

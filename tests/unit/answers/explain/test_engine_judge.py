@@ -81,7 +81,7 @@ def test_on_a_history_with_voids_and_recounts(ids):
         with world.trail(judge=judge) as trail:
             proof = trail.of_windows("usage", T0, T0 + 14 * HOUR)
         return proof.verdict, [
-            (one.origin, described(one.events), [e.account for e in one.events]) for one in proof.records
+            (one.origin, described(one.events), [e.account for e in one.events]) for one in proof.records()
         ]
 
     world = eventful(1, ids=ids)

@@ -218,7 +218,7 @@ def test_records_are_judged_by_the_configuration_of_their_run() -> None:
     world.sent[0].account, world.sent[1].account = "correction", "filtered"
     world.recount(T0, T0 + HOUR)
     proof = world.trail(history=history).of_windows("usage", T0, T0 + 1)
-    assert [(event.account, event.detail) for record in proof.records for event in record.events] == [
+    assert [(event.account, event.detail) for record in proof.records() for event in record.events] == [
         ("correction", "taken in by recount-1: why"),
         ("filtered", "taken out by recount-1: why"),
     ]

@@ -46,7 +46,7 @@ class AmendedJob(JournaledJob):
     def _event(self, sent: Sent) -> Any:
         [its] = plan(billing(**{**self.rules, "measures": sent.measures}).aggregate_spec())
         values = sent.event | {"price": int(Decimal(sent.event["price"]) * 100)}
-        return SimpleNamespace(plan=its, time=sent.event["ts"], values=values)
+        return SimpleNamespace(plan=its, time=sent.event["ts"], values=values, alike=None)
 
     def _adjust_to_void(self, window: Window, taken: Sequence[Sent], adjustments: Adjustments, **_: Any) -> None:
         both, is_open = self._counting(window), window[0] >= self.closed_until

@@ -28,7 +28,7 @@ HARD = [("min", "n"), ("max", "price"), ("latest", "price"), ("distinct", "n")]
 
 
 def event(time: int = 0, plan: AggregatePlan = PLAN, **values: Any) -> Any:
-    return SimpleNamespace(plan=plan, time=time, values=values)
+    return SimpleNamespace(plan=plan, time=time, values=values, alike=None)
 
 
 def drawn(rng: random.Random) -> Any:

@@ -1,0 +1,137 @@
+"""Records that are alike are booked as one. That changes no answer, and keeps a large number cheap."""
+
+from __future__ import annotations
+
+import random
+import tracemalloc
+
+import pytest
+
+from surecount.answers.explain.accounts import Accountant
+from surecount.answers.explain.answer import describe
+from surecount.answers.explain.collecting import TooManyError
+from surecount.answers.explain.engine_judge import EngineJudge
+from surecount.answers.explain.judging import Judge
+from surecount.answers.explain.records import Question
+from surecount.answers.explain.search import Steps
+from surecount.answers.explain.trail import Trail
+from surecount.engine.decoding import verdicts
+from surecount.history.journal.log import Journal
+from tests.unit.answers.explain.world import HOUR, T0, World, measured
+
+HOURS = 10
+
+
+def drawn(seed: int) -> World:
+    """Few keys with many records: late, copied, filtered, rejected, void, recounted, uncommitted and deleted ones."""
+    rng = random.Random(seed)
+    world = World(ids=seed % 3 > 0, is_bulk=rng.random() < 0.5, remembers=seed % 3 == 2)
+    for hour in range(HOURS):
+        for n in range(rng.randrange(20, 60)):
+            age = rng.randrange(hour + 1) * HOUR if rng.random() < 0.1 else 0
+            event = {"id": f"{hour}-{n}", "customer": rng.choice("aaab"), "amount": rng.choice([n, 2**62, -5])}
+            event |= {"ts": T0 + hour * HOUR + rng.randrange(4) * 100_000 - age}
+            event |= rng.choice([{}] * 20 + [{"amount": None}] + [{"env": "test"}] * 5)
+            is_copy = world.sent and rng.random() < 0.05
+            world.send(rng.randrange(2), **(rng.choice(world.sent).event if is_copy else event))
+        if rng.random() < 0.3:
+            world.void(rng.choice([record for record in world.sent if record.counts]))
+        world.close(T0 + hour * HOUR)
+        if hour > 3 and rng.random() < 0.2:
+            world.recount(T0 + rng.randrange(2) * HOUR, T0 + rng.randrange(2, hour) * HOUR)
+    inputs = [at for at in world.log.records if at[0] in ("raw", "p.clean")]
+    if rng.random() < 0.5:
+        world.log.groups = {at: len(world.log.records[at]) - rng.randrange(40) for at in inputs}
+    if rng.random() < 0.3:
+        world.log.begins[rng.choice(inputs)] = rng.randrange(60)
+    if rng.random() < 0.3:
+        del world.log.records[rng.choice(inputs)][-rng.randrange(1, 50) :]
+    return world
+
+
+def answers(world: World, seed: int) -> list[object]:
+    rng, found = random.Random(seed), []
+    for begin, hours in ((0, HOURS), (rng.randrange(HOURS), 1), (HOURS - 2, 2)):
+        allowed = rng.choice([{}, {"customer": frozenset("a")}])
+        question = Question("usage", T0 + begin * HOUR, T0 + (begin + hours) * HOUR, allowed)
+        proof = world.trail().of_question(question)
+        found += [describe(world.pipeline, question, proof, limit=limit) for limit in (None, 0, 13)]
+        found += [(record.position, record.timestamp) for record in proof.records()]
+    return found
+
+
+@pytest.mark.parametrize("seed", range(12))
+def test_bundles_change_no_answer(seed, monkeypatch):
+    world = drawn(seed)
+    assert any(record.bundle for record in world.trail().of_windows("usage", T0, T0 + HOURS * HOUR).bundled)
+    bundled = answers(world, seed)
+    monkeypatch.setattr("surecount.answers.explain.bundling._FEWEST", 10**9)
+    assert bundled == answers(world, seed)
+
+
+def large(count: int, *, ids: bool) -> World:
+    """One window with many records, of which some are filtered, and a few late or void."""
+    world = World(ids)
+    for n in range(count):
+        world.send(n % 2, id=f"e{n}", customer="a", amount=n, ts=T0 + n, **({"env": "test"} if n % 5 == 0 else {}))
+    world.close(T0 + HOUR)
+    for n in range(3):
+        world.send(0, id=f"late{n}", customer="a", amount=10**9 + n, ts=T0)
+    world.void(world.sent[1])
+    world.recount(T0, T0 + HOUR)
+    return world
+
+
+def explained(world: World, judge: type[Judge] = Judge) -> dict[str, object]:
+    trail = Trail(world.pipeline, journal=Journal(tuple(world.entries)), log=world.log, steps=Steps(), judge=judge)
+    question = Question("usage", T0, T0 + HOUR, {"customer": frozenset("a")})
+    return describe(world.pipeline, question, trail.of_question(question), limit=20)
+
+
+@pytest.mark.parametrize("judge", [Judge, EngineJudge])
+@pytest.mark.parametrize("ids", [False, True])
+def test_the_records_of_a_large_number_are_not_handled_one_by_one(ids, judge, monkeypatch):
+    def counted(owner, name):
+        function = getattr(owner, name)
+        monkeypatch.setattr(owner, name, lambda *given: calls.append(name) or function(*given))
+
+    calls, world = [], large(3_000, ids=ids)
+    counted(Accountant, "_by_jobs")
+    counted(verdicts, "verdict")
+    answer = explained(world, judge)
+    assert answer["listed"] == answer["written"] == measured(world.counted(("a", T0)))
+    assert answer["accounts"] == {"result": 2_399, "correction": 3, "filtered": 600, "voided": 1}
+    assert 0 < len(calls) < 30
+
+
+def test_a_record_takes_little_memory(monkeypatch):
+    def peak_bytes(world):
+        tracemalloc.start()
+        try:
+            assert explained(world)["verdict"] == "adds_up"
+            return tracemalloc.get_traced_memory()[1]
+        finally:
+            tracemalloc.stop()
+
+    def in_runs(ranges):
+        for at, (begin, end) in ranges.items():
+            for first in range(begin, end, 500):
+                yield from read({at: (first, min(end, first + 500))})
+
+    monkeypatch.setattr("surecount.answers.explain.reading._GATHERED", 500)
+    peaks = []
+    for world in (large(count, ids=False) for count in (2_000, 2_000, 10_000)):  # the first one loads modules
+        read, world.log.read = world.log.read, in_runs
+        peaks.append(peak_bytes(world))
+    assert (peaks[2] - peaks[1]) / 8_000 < 300
+
+
+@pytest.mark.parametrize("ids", [False, True])
+def test_the_limit_is_on_origins_whether_they_are_bundled_or_not(ids, monkeypatch):
+    world = large(100, ids=ids)
+    world.send(0, id="bad", customer="a", amount=None, ts=T0)
+    monkeypatch.setattr("surecount.answers.explain.collecting.MAX_RECORDS", 104)
+    assert explained(world)["verdict"] == "adds_up"
+    monkeypatch.setattr("surecount.answers.explain.collecting.MAX_RECORDS", 103)
+    with pytest.raises(TooManyError):
+        explained(world)
