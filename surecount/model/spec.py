@@ -147,6 +147,7 @@ class EventTime:
     With it, a number is a local time that is written as if it were UTC.
     The zone follows ``rules``, those of windows in the same zone; without any, the machine's.
     With ``zone_name``, the name of a zone may follow an offset.
+    With ``abbreviations``, ``%Z`` also reads the names that ``zone`` has at that time, such as ``EDT``.
 
     Without a ``zone``, only a record may show that its time is a date: by its schema, or as a text. It is then read in
     ``date_zone``, which follows ``rules``. With :data:`UNDECIDED`, a date stays a text, and so its record is rejected.
@@ -161,6 +162,7 @@ class EventTime:
     zone_name: bool = dataclass_field(default=False, repr=False)
     date_zone: str | None = dataclass_field(default=None, repr=False)
     aliases: tuple[Place, ...] = dataclass_field(default=(), repr=False)
+    abbreviations: bool = dataclass_field(default=False, repr=False)
 
     @cached_property
     def of_dates(self) -> EventTime:

@@ -34,6 +34,19 @@ class LocalZone(NamedTuple):
                 ahead_s = by_these
         return ahead_s
 
+    def names(self, local_s: int) -> dict[str, int]:
+        """The abbreviations of a local time in lower case, each with its offset. Around a change, there are two."""
+        local = _EPOCH + timedelta(seconds=min(max(local_s, -(10**6)), _LAST_LOCAL_S))
+        names = {}
+        # Later entries replace earlier ones: newer rules win, and the first of two hours with the same name.
+        for since_ms, rules in self.editions:
+            for fold in (1, 0):
+                aware = local.replace(tzinfo=rules, fold=fold)
+                ahead_s = int((aware.utcoffset() or timedelta()).total_seconds())
+                if since_ms <= (local_s - ahead_s) * 1_000:
+                    names[str(aware.tzname()).lower()] = ahead_s
+        return names
+
     def instants(self, local_ms: Ints) -> Ints:
         """Convert a column of local times to ms since 1970."""
         seconds, which = np.unique(local_ms // 1_000, return_inverse=True)

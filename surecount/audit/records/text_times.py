@@ -45,7 +45,8 @@ _WORDS = {
     "a": f"(?i:{'|'.join(name[:3] for name in _WEEKDAYS)})",
     "A": f"(?i:{'|'.join(_WEEKDAYS)})",
     "z": f"(?P<z>[Zz]|{_OFFSET})",
-    "Z": "(?P<z>(?i:utc|gmt))",
+    "Z": "(?P<Z>(?i:utc|gmt)|[A-Za-z]{2,5}+)",
+    ".f": r"(?:\.(?P<f>[0-9]{1,9}))?",
     "%": "%",
 }
 
@@ -72,6 +73,7 @@ class TextTimes:
         ).fullmatch
         self._usual = _USUAL[setting.unit] if has_unit else None
         self._zone = zone_of(setting)
+        self._zone_of_names = self._zone if setting.abbreviations else None
         self._zone_of_dates = self._zone or zone_of(setting.of_dates)
 
     def read(self, text: str) -> int:
@@ -88,11 +90,21 @@ class TextTimes:
         if days is None or hour > 23 or minute > 59 or second > 59:
             return NEVER
         local_s = days * (DAY_MS // 1_000) + hour * 3_600 + minute * 60 + second
-        zone = self._zone if part("H") else self._zone_of_dates
-        ahead_s = offset_s(offset) if (offset := part("z")) else zone and zone.ahead_s(local_s)
+        if offset := part("z"):
+            ahead_s = offset_s(offset)
+        elif name := part("Z"):
+            ahead_s = self._ahead_s_by_name(name.lower(), local_s)
+        else:
+            zone = self._zone if part("H") else self._zone_of_dates
+            ahead_s = zone.ahead_s(local_s) if zone else None
         if ahead_s is None:
             return NEVER
         return (local_s - ahead_s) * 1_000 + int((part("f") or "")[:3].ljust(3, "0"))
+
+    def _ahead_s_by_name(self, name: str, local_s: int) -> int | None:
+        if name in {"utc", "gmt"}:
+            return 0
+        return self._zone_of_names.names(local_s).get(name) if self._zone_of_names else None
 
     def read_all(self, texts: Sequence[str | None]) -> Ints:
         """Convert a column of texts."""
@@ -141,7 +153,7 @@ def _are_like_the_first(strings: pa.Array, pattern: str) -> bool:
 
 def _pattern(layout: str) -> str:
     """Translate a format to a regular expression."""
-    tokens = re.findall("%.| +|.", layout, re.DOTALL)
+    tokens = re.findall(r"%\.f|%.| +|.", layout, re.DOTALL)
     codes = ["", *(token[1:] if token[0] == "%" else "" for token in tokens), ""]
     pattern = ""
     for token, before, code, after in zip(tokens, codes, codes[1:], codes[2:], strict=False):

@@ -31,7 +31,7 @@ _SAME_IDS_SINCE = 6
 """The files of this and later versions have the same ids. Raise it if their format or their hash changes."""
 _LATER_FIELDS = ("data_members",)
 """Fields of the spec that 0.4.0 lacked. They change the digests of the pipelines that have them, but no id."""
-_IF_SET = ("date_zone", "aliases")
+_IF_SET = ("date_zone", "aliases", "abbreviations")
 """Fields of the spec that 0.5.0 lacked. They are in a digest only if they are set."""
 
 
@@ -125,7 +125,7 @@ def _hashed(parts: tuple[object, ...], left_out: Sequence[str] = ()) -> str:
 def _plain(value: Any, left_out: Sequence[str]) -> Any:
     if is_dataclass(value):
         names = [one.name for one in fields(value) if one.name not in left_out]
-        names = [name for name in names if name not in _IF_SET or getattr(value, name) not in (None, ())]
+        names = [name for name in names if name not in _IF_SET or getattr(value, name) not in (None, (), False)]
         return [_plain(getattr(value, name), left_out) for name in names]
     if isinstance(value, frozenset | set):
         return sorted(repr(_plain(item, left_out)) for item in value)

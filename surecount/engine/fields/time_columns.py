@@ -11,16 +11,18 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from surecount.engine.fields.text_cursor import Bools, Cursor, Int32s
-from surecount.engine.fields.time_texts import DAY_S, WORDS, steps_of, zone_offset_s
+from surecount.engine.fields.time_texts import DAY_S, NAME_LETTERS, WORDS, named_offset_s, steps_of, zone_offset_s
 from surecount.model.spec import MAX_EVENT_TIME_MS, EventTime
 
 Int64s = npt.NDArray[np.int64]
 Parts = dict[str, Int32s]
-"""Numbers by the code of a format. ``f`` is in ms, and ``z`` in seconds."""
+"""Numbers by the code of a format. ``f`` is in ms, and ``z`` in seconds. ``Z`` has five bits for each letter."""
 
 _YEARS = 10_000
 _DATE_BYTES = len("2026-01-31")
 _MAX_DECIMALS = 64
+_MOST_NAMES = 8
+_NO_OFFSET = DAY_S
 
 
 def to_ms(texts: pa.Array, rows: Bools, time: EventTime) -> tuple[Int64s, Bools]:
@@ -44,6 +46,10 @@ def to_ms(texts: pa.Array, rows: Bools, time: EventTime) -> tuple[Int64s, Bools]
         )
     if "z" in parts:
         seconds -= parts["z"]
+    elif "Z" in parts:
+        offsets_s = _named_offsets_s(seconds, parts["Z"], ok, time)
+        ok &= offsets_s != _NO_OFFSET
+        seconds -= offsets_s
     return np.add(seconds * 1000, parts.get("f", 0)), ok
 
 
@@ -112,6 +118,10 @@ def _formatted(cursor: Cursor, text_format: str) -> Parts:
             parts[step.code] = (
                 cursor.milliseconds(most, every) if step.code == "f" else cursor.number(least, most, every)
             )
+        elif step.code == ".f":
+            parts["f"] = cursor.milliseconds(9, cursor.take(b".", every))
+        elif step.code == "Z":
+            parts["Z"] = _name(cursor)
         elif step.code in WORDS:
             parts[step.code] = cursor.word(WORDS[step.code], every)
         elif step.code == "z":
@@ -121,6 +131,37 @@ def _formatted(cursor: Cursor, text_format: str) -> Parts:
             while step.text == " " and (cursor.take(b" ", every) & cursor.ok).any():
                 pass
     return parts
+
+
+def _name(cursor: Cursor) -> Int32s:
+    """Read a zone's abbreviation, as a number whose digits to the base 32 are its letters, from the last. A is 1."""
+    least, most = NAME_LETTERS
+    name, where = np.zeros(len(cursor.all), np.int32), cursor.all
+    for place in range(most):
+        letter = (cursor.peek() | np.uint8(0x20)).astype(np.int32) - (ord("a") - 1)
+        where = where & (letter >= 1) & (letter <= 26)
+        if place < least:
+            cursor.require(where, cursor.all)
+        name += (letter * where) << 5 * place
+        cursor.advance(where)
+    return name
+
+
+def _named_offsets_s(local_s: Int64s, names: Int32s, rows: Bools, time: EventTime) -> Int64s:
+    """Return the offsets that the names of :func:`_name` mean at local times, or else ``_NO_OFFSET``."""
+
+    def offset_s(second: int, name: str) -> int:
+        offset = named_offset_s(second, name, time)
+        return _NO_OFFSET if offset is None else offset
+
+    offsets_s = np.full(len(names), _NO_OFFSET, np.int64)
+    # A zone has few names. Any others are left to the reference.
+    for number in pc.unique(names[rows]).to_pylist()[:_MOST_NAMES]:
+        letters = (number >> shift & 31 for shift in range(0, number.bit_length(), 5))
+        name = "".join(chr(ord("A") - 1 + letter) for letter in letters)
+        has_name = rows & (names == number)
+        offsets_s[has_name] = _zone_offsets_s(local_s[has_name], partial(offset_s, name=name))
+    return offsets_s
 
 
 @cache

@@ -28,9 +28,10 @@ WORDS = {
     "A": tuple(_WEEKDAYS.split()),
     "a": tuple(name[:3] for name in _WEEKDAYS.split()),
     "p": ("am", "pm"),
-    "Z": ("utc", "gmt"),
 }
 """The words of each code, in lower case."""
+NAME_LETTERS = (2, 5)
+"""The least and the most letters of a zone's abbreviation."""
 _DIGITS = {"Y": (4, 4), "y": (2, 2), "j": (1, 3), "f": (1, 9), **dict.fromkeys("mdHIMS", (1, 2))}
 
 _OFFSET = r"[+-]\d\d(?::?\d\d)?"
@@ -58,8 +59,8 @@ class Step:
 @cache
 def steps_of(text_format: str) -> tuple[Step, ...]:
     """Split a valid format. A run of blanks becomes one step with a single blank."""
-    parts = re.findall("%.| +|.", text_format, re.DOTALL)
-    codes = ["", *(part[1] if part[0] == "%" and part != "%%" else "" for part in parts), ""]
+    parts = re.findall(r"%\.f|%.| +|.", text_format, re.DOTALL)
+    codes = ["", *(part[1:] if part[0] == "%" and part != "%%" else "" for part in parts), ""]
     steps = []
     for part, before, code, after in zip(parts, codes, codes[1:], codes[2:], strict=False):
         digits = _DIGITS.get(code)
@@ -71,16 +72,24 @@ def steps_of(text_format: str) -> tuple[Step, ...]:
 
 @cache
 def _pattern(text_format: str) -> re.Pattern[str]:
-    def pattern(step: Step) -> str:
-        if step.digits:
-            return rf"\d{{{step.digits[0]},{step.digits[1]}}}"
-        return f"(?i:{'|'.join(WORDS[step.code])})" if step.code in WORDS else f"[Zz]|{_OFFSET}"
+    return re.compile("".join(map(_step_pattern, steps_of(text_format))), re.ASCII)
 
-    parts = [
-        f"(?P<{step.code}>{pattern(step)})" if step.code else " ++" if step.text == " " else re.escape(step.text)
-        for step in steps_of(text_format)
-    ]
-    return re.compile("".join(parts), re.ASCII)
+
+def _step_pattern(step: Step) -> str:
+    if not step.code:
+        return " ++" if step.text == " " else re.escape(step.text)
+    if step.code == ".f":
+        return r"(?:\.(?P<f>\d{1,9}))?"
+    if step.digits:
+        pattern = rf"\d{{{step.digits[0]},{step.digits[1]}}}"
+    elif step.code in WORDS:
+        pattern = f"(?i:{'|'.join(WORDS[step.code])})"
+    elif step.code == "Z":
+        # A name keeps all its letters: the Z of MEZ is no offset.
+        pattern = f"(?i:utc|gmt)|[A-Za-z]{{{NAME_LETTERS[0]},{NAME_LETTERS[1]}}}+"
+    else:
+        pattern = f"[Zz]|{_OFFSET}"
+    return f"(?P<{step.code}>{pattern})"
 
 
 def to_ms(text: str, time: EventTime) -> int:
@@ -124,8 +133,14 @@ def _ms(parts: Mapping[str, str], time: EventTime) -> int:
     if hour > 23 or minute > 59 or second > 59:
         raise ValueError("there is no such time of day")
     local_s = _days(numbers) * DAY_S + hour * 3600 + minute * 60 + second
-    if "z" in parts or "Z" in parts:
-        offset_s = _stated_offset_s(parts.get("z", "Z"))
+    if "z" in parts:
+        offset_s = _stated_offset_s(parts["z"])
+    elif "Z" in parts:
+        if (named_s := named_offset_s(local_s, parts["Z"].upper(), time)) is None:
+            if time.abbreviations:
+                raise ValueError(f"{time.zone} does not use {parts['Z']} at that time")
+            raise ValueError(f'{parts["Z"]} is read only with its zone, such as zone = "America/New_York"')
+        offset_s = named_s
     elif time.date_zone and "H" not in parts:
         offset_s = zone_offset_s(local_s, time.date_zone, time.rules)
     elif time.zone is None:
@@ -179,6 +194,26 @@ def zone_offset_s(local_s: int, zone: str, rules: tuple[ZoneRules, ...] = ()) ->
         if edition.since_ms is None or (local_s - offset_s) * 1000 >= edition.since_ms:
             return offset_s
     return _offset_s(ZoneInfo(zone), local_s)
+
+
+def named_offset_s(local_s: int, name: str, time: EventTime) -> int | None:
+    """Return the offset that an abbreviation in upper case means at a local time, or None if it is not in use then.
+
+    It tells the two hours apart that have one local time when clocks are set back.
+    """
+    if name in ("UTC", "GMT"):
+        return 0
+    if not time.abbreviations or time.zone is None:
+        return None
+    local = _EPOCH + timedelta(seconds=max(local_s, -2 * DAY_S))
+    editions = [(edition.since_ms, _zone_of(edition.tzif)) for edition in reversed(time.rules)]
+    for since_ms, zone in editions or [(None, ZoneInfo(time.zone))]:
+        for candidate in (local, local.replace(fold=1)):
+            offset_s = int((zone.utcoffset(candidate) or timedelta()).total_seconds())
+            applies = since_ms is None or (local_s - offset_s) * 1000 >= since_ms
+            if applies and (zone.tzname(candidate) or "").upper() == name:
+                return offset_s
+    return None
 
 
 @cache

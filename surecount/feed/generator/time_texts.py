@@ -23,7 +23,7 @@ Ints = NDArray[np.int64]
 DAY_MS = 86_400_000
 
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
-_CODE = re.compile("%(.)", re.DOTALL)
+_CODE = re.compile(r"%(\.f|.)", re.DOTALL)
 _MONTHS = "January February March April May June July August September October November December".split()  # noqa: SIM905
 _WEEKDAYS = "Monday Tuesday Wednesday Thursday Friday Saturday Sunday".split()  # noqa: SIM905
 _EAST, _WEST = timezone(timedelta(hours=5, minutes=30)), timezone(timedelta(hours=-8))
@@ -72,7 +72,7 @@ def time_texts(time: spec.EventTime, times: Ints, turns: Ints) -> list[str]:
 
 def codes(time: spec.EventTime) -> set[str]:
     """Return the codes of the format, without their percent signs."""
-    return set(_CODE.findall(time.format or ""))
+    return {code[-1] for code in _CODE.findall(time.format or "")}
 
 
 def precision_ms(time: spec.EventTime) -> int:
@@ -144,4 +144,5 @@ def _formatted(form: str, local: datetime) -> str:
     month, weekday = _MONTHS[local.month - 1], _WEEKDAYS[local.weekday()]
     words = {"b": month[:3], "B": month, "a": weekday[:3], "A": weekday, "p": "AM" if local.hour < 12 else "PM"}
     words |= {"Z": "UTC", "f": f"{local.microsecond // 1_000:03d}"}
+    words[".f"] = f".{words['f']}"
     return local.strftime(_CODE.sub(lambda code: words.get(code[1], code[0]), form))

@@ -9,11 +9,11 @@ from decimal import Decimal, InvalidOperation
 from typing import Annotated, Any, ClassVar, Literal, Self
 from zoneinfo import ZoneInfo
 
-from pydantic import BeforeValidator, Field, PrivateAttr, model_validator
+from pydantic import BeforeValidator, Field, PrivateAttr, ValidationInfo, model_validator
 
 from surecount.model import decimals
 from surecount.model import spec as specs
-from surecount.model.config.base import Model
+from surecount.model.config.base import Model, is_stored
 from surecount.model.config.names import FieldName, FieldPath
 from surecount.model.headers import PREFIX
 
@@ -236,11 +236,12 @@ class EventTimeField(Placed):
     """The layout of any other text, by `strptime` codes, such as `%d/%b/%Y:%H:%M:%S %z`. It replaces `unit`."""
     zone: str | None = None
     """The time zone of texts without an offset, which are else rejected, or of numbers that are local times.
-    Default for dates: that of the windows."""
+    `%Z` reads its abbreviations. Default for dates: that of the windows."""
     zone_name: bool = False
     """Whether to ignore the name of a zone after a text's offset, as Go, Java and JavaScript print it."""
 
     _follows_windows: bool = PrivateAttr(False)
+    _reads_abbreviations: bool = PrivateAttr(False)
 
     @property
     def is_date(self) -> bool:
@@ -260,7 +261,23 @@ class EventTimeField(Placed):
 
     def _is_dumped(self, name: str) -> bool:
         # By a zone of null, a stored configuration differs from those up to 0.5.0, and these releases can read it.
-        return (name == "zone" and self._follows_windows) or super()._is_dumped(name)
+        if name == "zone" and self._follows_windows:
+            return True
+        # So does a zone_name of false. These releases have rejected all abbreviations but UTC and GMT.
+        return (name == "zone_name" and self._reads_abbreviations) or super()._is_dumped(name)
+
+    @model_validator(mode="after")
+    def _zone_has_an_effect(self, info: ValidationInfo) -> Self:
+        codes = _codes_of(self.format or "")
+        if self.zone is None or not {"z", "Z"} & {*codes}:
+            return self
+        if "z" not in codes and not self.zone_name:
+            self._reads_abbreviations = not is_stored(info) or self.is_stated("zone_name")
+        elif not is_stored(info):
+            useless = "zone" if "z" in codes else "zone_name"
+            why = "reads each time's offset (%z)" if "z" in codes else "has no offset (%z) that a name could follow"
+            raise ValueError(f"{useless} has no effect, since format {why}; remove {useless}")
+        return self
 
     @model_validator(mode="after")
     def _consistent(self) -> Self:
@@ -280,19 +297,26 @@ class EventTimeField(Placed):
     def spec(self) -> specs.EventTime:
         """The event time as the engine's plain value."""
         name, at = self._named()
-        return specs.EventTime(name, self.unit, self.zone, self.format, at, zone_name=self.zone_name)
+        return specs.EventTime(
+            name, self.unit, self.zone, self.format, at, zone_name=self.zone_name,
+            abbreviations=self._reads_abbreviations,
+        )  # fmt: skip
 
 
 _CODES = {
     **dict.fromkeys("Yy", "year"), **dict.fromkeys("mbB", "month"), "d": "day", "j": "day of the year",
     **dict.fromkeys("HI", "hour"), "p": "half of the day", "M": "minute", "S": "second", "f": "fraction",
-    **dict.fromkeys("zZ", "offset"), **dict.fromkeys("aA", "weekday"),
+    ".f": "fraction", "z": "offset", "Z": "name of the zone", **dict.fromkeys("aA", "weekday"),
 }  # fmt: skip
+
+
+def _codes_of(text: str) -> list[str]:
+    return [code for code in re.findall(r"%(\.f|.?)", text, re.DOTALL) if code != "%"]
 
 
 def _check_format(text: str, *, has_zone: bool) -> None:
     """Raise ValueError unless a format has known codes only, each part once, and gives one instant."""
-    codes = [code for code in re.findall("%(.?)", text, re.DOTALL) if code != "%"]
+    codes = _codes_of(text)
     if unknown := [code for code in codes if code not in _CODES]:
         raise ValueError(f"format has %{unknown[0]}, which is none of {' '.join('%' + code for code in _CODES)} %%")
     parts = [_CODES[code] for code in codes]
@@ -303,5 +327,5 @@ def _check_format(text: str, *, has_zone: bool) -> None:
         raise ValueError("format needs a whole date: the year, and either month and day, or %j")
     if ("I" in codes) != ("p" in codes):
         raise ValueError("format needs %I and %p together; %H is the hour from 0 to 23")
-    if "offset" not in parts and not has_zone:
+    if not {"z", "Z"} & {*codes} and not has_zone:
         raise ValueError('format has no offset (%z): set the zone of the times, such as zone = "UTC"')

@@ -168,6 +168,9 @@ def time_text(chance, layout):
     if layout is None:
         tail = chance.choice([":%S", ":%S", ":%S.%f", ":%S.%f123456", ":%S.5", ":%S,25", ""])
         layout = chance.choice([f"%Y-%m-%d{chance.choice('TTTt ')}%H:%M{tail}%z"] * 9 + ["%Y-%m-%d"])
+    if "%.f" in layout:
+        layout = layout.replace("%.f", chance.choice(["", ".%f", ".5"]))
+        layout = layout.replace("%Z", chance.choice(["CET", "CEST", "cest", "EDT"]))
     text = moment.replace(tzinfo=UTC).strftime(layout.replace("%z", offset))
     text = chance.choice([text] * 5 + [text.upper(), text.replace(" 0", "  ").replace("/0", "/")])
     if chance.random() < 0.3:
@@ -185,6 +188,8 @@ def time_text(chance, layout):
         {"format": "%d/%b/%Y:%H:%M:%S %z"},
         {"format": "%Y%m%d%H%M%S%f", "zone": "Europe/Berlin"},
         {"format": "%A, %B %d, %y %I:%M %p %Z"},
+        {"format": "%Y-%m-%d %H:%M:%S%.f %Z", "zone": "Europe/Berlin"},
+        {"format": "%Y-%m-%d %H:%M:%S%.f %Z%z"},
         {"format": "%Y年%j %a 100%% %H.%f%z"},
         {"format": "%m/%d/%Y", "zone": "America/Santiago"},
     ],
