@@ -22,9 +22,10 @@ from surecount.engine.decoding.samples import Sample as RawRecord
 from surecount.errors import SurecountError
 from surecount.feed.draft import sample as samples
 from surecount.feed.draft import text
-from surecount.feed.draft.guess import REPEATED_IDS, Wishes, guess
+from surecount.feed.draft.guess import guess
 from surecount.feed.draft.sample import Sample
 from surecount.feed.draft.table import WARNING
+from surecount.feed.draft.wishes import CODES, Wishes
 from surecount.feed.send.reading import Reading
 from surecount.model import config
 from surecount.model.config import Kafka
@@ -58,8 +59,9 @@ def new(
     directory: Directory = DEFAULT_DIRECTORY,
     time: Annotated[str | None, _choice("--time", "FIELD", "Take the event time from this field, or kafka.")] = None,
     time_format: Annotated[str | None, _choice("--time-format", "CODES", "Read times so, such as %d/%m/%Y.")] = None,
-    zone: Annotated[
-        str | None, _choice("--zone", "ZONE", "Use this zone for windows, and times without offset.")
+    zone: Annotated[str | None, _choice("--zone", "ZONE", "Align windows to this zone.")] = None,
+    time_zone: Annotated[
+        str | None, _choice("--time-zone", "ZONE", "Read times without an offset in this zone; default: --zone.")
     ] = None,
     key: Annotated[list[str] | None, _choice("--key", "FIELD", "Group by this field. Repeatable.")] = None,
     no_key: Annotated[bool, _choice("--no-key", None, "Make one total for each window.")] = False,
@@ -71,7 +73,7 @@ def new(
         list[str] | None, _choice("--event-id", "FIELD", "Remove duplicates by this field. Repeatable.")
     ] = None,
     accept: Annotated[
-        list[str] | None, _choice("--accept", "CODE", f"With {REPEATED_IDS}: count records that repeat an id.")
+        list[str] | None, _choice("--accept", "CODE", "Answer a question by the code that it names. Repeatable.")
     ] = None,
     reading: Reading,
     registry: Annotated[str | None, _login("--registry", "URL", "Read the topic's schemas from this registry.")] = None,
@@ -95,15 +97,16 @@ def new(
 ) -> None:
     """Write a pipeline file: for the records of a file or topic, or an example.
 
-    With --from or --from-topic, it guesses event time, key, sums and window, and comments on each assumption. Without
-    them, it writes an example, and a decode function for records that are not JSON.
+    With --from or --from-topic, it guesses event time, key, sums and window, and comments on each assumption. If a
+    guess could move a number, it exits with 1 and names the options that decide it. Without a sample, it writes an
+    example, and a decode function for records that are not JSON.
 
     For a topic of Avro, Protobuf or JSON Schema, give --registry. The schemas then decide types and optional fields.
     """
     config.check_name(name)
     keys = () if no_key else tuple(key) if key else None
     summed, ids = tuple(sums) if sums else None, tuple(event_id or ())
-    wishes = Wishes(time, time_format, zone, keys, summed, tuple(window or ()), ids, counts_repeats=bool(accept))
+    wishes = Wishes(time, time_format, zone, time_zone, keys, summed, tuple(window or ()), ids, tuple(accept or ()))
     known = _registry(
         url=registry, username=username, password_file=password_file, password_env=password_env, ca_file=ca_file,
         token_file=token_file, cert_file=cert_file, key_file=key_file,
@@ -111,7 +114,7 @@ def new(
     for is_wrong, message, hint in (
         (file and topic, "--from and --from-topic: two samples", "choose one"),
         (known and not topic, "--registry is for the records of a topic", "add --from-topic TOPIC"),
-        ({*(accept or ())} - {REPEATED_IDS}, "--accept: no such code", f"the only one is {REPEATED_IDS}"),
+        ({*(accept or ())} - {*CODES}, "--accept: no such code", f"the codes are {', '.join(CODES)}"),
         (key and no_key, "--key and --no-key exclude each other", "choose one"),
         (not file and reading != Reading(), f"{str(reading).strip()} is for reading a file", "add --from FILE"),
         (not (file or topic) and (servers or wishes != Wishes()), "these options need a sample", "add --from FILE"),
@@ -159,7 +162,11 @@ def _drafted(name: str, servers: str, topic: str, sample: Sample, wishes: Wishes
     """Return the text of a pipeline file, after printing its fields, its assumptions, and what it would reject."""
     draft = guess(sample, wishes, topic)
     content = text.pipeline_file(name, servers, sample, draft)
-    pipeline = config.parse(tomllib.loads(content), f"{name}.toml")
+    try:
+        pipeline = config.parse(tomllib.loads(content), "the draft")
+    except SurecountError as error:
+        hint = "no file was written; choose other fields with --time, --key, --sum or --event-id"
+        raise SurecountError(error.message, hint) from error
     shown = table("field", "type", numbers=("null", "values"))
     shown.add_column("used as")
     for row in text.listed(sample, draft):

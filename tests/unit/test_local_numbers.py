@@ -10,6 +10,7 @@ import numpy as np
 import pytest
 
 from surecount.cli import plan
+from surecount.errors import SurecountError
 from surecount.feed.draft import sample, text
 from surecount.feed.draft.guess import Wishes, guess
 from surecount.feed.encoders.fit import misfits
@@ -82,9 +83,11 @@ def changes(name, values, *, has_schema=True):
     return [json.dumps({"schema": schema, "payload": one} if has_schema else one).encode() for one in payloads]
 
 
-def drafted(values, zone):
+def drafted(values, zone, time_zone=None):
     found = sample.of_values("the topic", values, None)
-    return text.pipeline_file("t", "b:1", found, guess(found, Wishes(zone=zone, windows=("1 month",)), "in"))
+    return text.pipeline_file(
+        "t", "b:1", found, guess(found, Wishes(zone=zone, time_zone=time_zone, windows=("1 month",)), "in")
+    )
 
 
 @pytest.mark.parametrize(
@@ -94,6 +97,7 @@ def drafted(values, zone):
         ("io.debezium.time.Date", "d", False),
         ("org.apache.kafka.connect.data.Date", "d", True),
         ("io.debezium.time.Timestamp", "ms", True),
+        ("org.apache.kafka.connect.data.Timestamp", "ms", True),
         ("io.debezium.time.MicroTimestamp", "us", True),
         ("io.debezium.time.NanoTimestamp", "ns", True),
     ],
@@ -114,19 +118,23 @@ def test_the_draft_reads_a_date_of_debezium_without_its_envelope(first, last):
     assert read(pipeline, values, times=True) == [instant(ms(f"2022-03-{day}T00:00"), NEW_YORK) for day in ("01", "31")]
 
 
-def test_the_draft_names_the_format_of_a_local_time_that_ends_in_z():
-    values = changes("io.debezium.time.IsoTimestamp", ["2022-03-01T01:00:00Z"], has_schema=True)
-    assert "--time-format '%Y-%m-%dT%H:%M:%SZ'" in drafted(values, NEW_YORK).replace("\n# ", " ")
+def test_the_draft_reads_a_local_time_that_ends_in_z():
+    local = ["2022-03-01T01:00:00", "2022-03-01T01:00:00.25"]
+    values = changes("io.debezium.time.IsoTimestamp", [f"{time}Z" for time in local], has_schema=True)
+    pipeline = config.parse(tomllib.loads(drafted(values, NEW_YORK)), "t.toml")
+    assert read(pipeline, values, times=True) == [instant(ms(time), NEW_YORK) for time in local]
 
 
-def test_the_draft_warns_of_numbers_that_may_be_local_times():
-    warning = f'add zone = "{NEW_YORK}"'
+def test_the_draft_asks_about_numbers_that_may_be_local_times():
     unnamed = [b'{"op":"c","after":{"created_at":%d}}' % ms(f"2022-03-0{day}T05:00") for day in (1, 2)]
     midnights = [b'{"date":%d}' % ms(f"2022-03-0{day}T00:00") for day in (1, 2)]
     instants = [b'{"date":%d}' % ms(f"2022-03-0{day}T05:00") for day in (1, 2)]
-    for values, is_in_doubt in ((unnamed, True), (midnights, True), (instants, False)):
-        assert (warning in drafted(values, NEW_YORK).replace("\n# ", " ")) == is_in_doubt
-        assert "Warning" not in drafted(values, None)
+    assert "zone" not in tomllib.loads(drafted(instants, NEW_YORK))["source"]["event_time"]
+    for values in (unnamed, midnights):
+        with pytest.raises(SurecountError, match=f"--time-zone UTC or --time-zone {NEW_YORK}"):
+            drafted(values, NEW_YORK)
+        for zone, time_zone, setting in ((None, None, None), (NEW_YORK, "UTC", None), (NEW_YORK, NEW_YORK, NEW_YORK)):
+            assert tomllib.loads(drafted(values, zone, time_zone))["source"]["event_time"].get("zone") == setting
 
 
 @pytest.mark.parametrize(

@@ -26,6 +26,11 @@ class Changes(NamedTuple):
     table: Column | None
 
     @property
+    def adding_rows(self) -> set[int]:
+        """The numbers of the records that add a row."""
+        return {row for row, value in self.operation.by_row.items() if value in self.adding}
+
+    @property
     def others(self) -> int:
         """The number of records that add no row."""
         return self.operation.total - sum(self.operation.counts[value] for value in self.adding)

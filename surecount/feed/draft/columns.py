@@ -5,9 +5,9 @@ from __future__ import annotations
 import json
 import re
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from decimal import Decimal
 from functools import cached_property
 from typing import Any
@@ -23,6 +23,7 @@ NULL_WORDS = frozenset({"NULL", "null", "Null", "NA", "N/A", "n/a", "#N/A", "\\N
 
 _DECODER = json.JSONDecoder(parse_int=str.encode, parse_float=str.encode, parse_constant=str)
 _NUMBER = re.compile(r"[-+]?(\d{1,400}\.?\d{0,400}|\.\d{1,400})([eE][-+]?\d{1,3})?", re.ASCII)
+_INTEGER = re.compile(r"(0|[1-9]\d{0,14})(\.0+)?", re.ASCII)
 _WORD = re.compile(r"[A-Z]+(?![a-z])|[A-Z]?[a-z]+|\d+")
 _UNNAMEABLE = re.compile(r"[\x00-\x1f\x7f-\x9f\ud800-\udfff]|^$|.{1001}")
 _KINDS = {"enum": "string", "bytes": "string", "uuid": "string", "map": "object", "record": "object"}
@@ -43,6 +44,7 @@ class Column:
 
     ``declared`` is what each of the records' schemas says about the field; None for one that lacks it.
     ``default`` is its value in the records of those. ``is_base64`` says that Kafka Connect has written decimals.
+    ``had_points`` says that :meth:`drop_points` has changed the values.
     """
 
     parts: tuple[str, ...]
@@ -52,6 +54,16 @@ class Column:
     declared: list[Declared | None] = field(default_factory=list)
     default: str | int | float | bool | None = None
     is_base64: bool = False
+    had_points: bool = False
+
+    def drop_points(self) -> None:
+        """Take all values for integers, if they are, and some are written as pandas writes them: ``1001.0``."""
+        texts = [*map(text_of, self.counts)]
+        if self.declared_kind or not all(map(_INTEGER.fullmatch, texts)) or all(map(str.isdigit, texts)):
+            return
+        values: list[Value] = [text_of(value).partition(".")[0].encode() for value in self.values]
+        # Replacing all attributes drops the cached properties.
+        self.__dict__ = replace(self, values=values, had_points=True).__dict__
 
     @property
     def is_type_name(self) -> bool:
@@ -119,6 +131,11 @@ class Column:
         return {value: Decimal(text) for value in self.counts if _NUMBER.fullmatch(text := text_of(value))}
 
     @cached_property
+    def has_zero_first(self) -> bool:
+        """Whether an integer is written with a leading zero."""
+        return any(len(text) > 1 and text[0] == "0" and text.isdigit() for text in map(text_of, self.numbers))
+
+    @cached_property
     def other_than_numbers(self) -> Counter[Value]:
         """The values that are no numbers, except for the empty text."""
         return Counter({value: n for value, n in self.counts.items() if value not in self.numbers and value != ""})
@@ -148,6 +165,11 @@ class Column:
             types[value if isinstance(value, type) else type(value)] += count
         names = {str: "string", bytes: "float", bool: "bool", list: "array", dict: "object"}
         return names[types.most_common(1)[0][0]] if types else "null"
+
+
+def names_of(columns: Sequence[Column]) -> str:
+    """List the first few fields, for people."""
+    return ", ".join(column.name for column in columns[:5]) + (", …" if len(columns) > 5 else "")
 
 
 def columns_of(records: Iterable[bytes]) -> tuple[list[Column], int]:

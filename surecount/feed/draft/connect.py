@@ -3,22 +3,29 @@
 from __future__ import annotations
 
 import json
+from base64 import b64decode
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from typing import Any
 
 from surecount.engine.decoding.encodings.avro_schema import CONNECT_TIMES
+from surecount.engine.decoding.encodings.avro_schema import Type as AvroType
+from surecount.engine.decoding.encodings.avro_values import first_value
+from surecount.engine.fields.reasons import RejectedError
 from surecount.feed.draft.columns import Column, Value, text_of
+from surecount.feed.encoders import avro
 from surecount.feed.encoders.types import Declared, Type
 from surecount.model.decimals import from_base64
+from surecount.model.registry.schemas import InvalidSchemaError, Schema
 
-# The types of dates, and of times without a zone.
-_LOCAL_TIMES = {
-    name: Type("time", unit="day" if unit == "d" else unit, is_local=True)
+_TIMES = {
+    name: Type("time", unit="day" if unit == "d" else unit, is_local=style != "utc")
     for (_, name), (unit, style) in CONNECT_TIMES.items()
-    if style != "utc"
 }
-_LOCAL_TIMES["io.debezium.time.IsoTimestamp"] = Type("time", is_local=True)
+_TIMES["io.debezium.time.IsoTimestamp"] = Type("time", is_local=True)
+_AVRO_HEADER = AvroType(
+    "record", {"magic": AvroType("fixed", size=4), "meta": AvroType("map", inner=(AvroType("bytes"),))}
+)
 _DAYS = range(10_957, 47_482)
 """From 2000 to 2100."""
 _OTHER_DAYS = range(10_957, 36_526)
@@ -39,9 +46,23 @@ def with_declared(columns: list[Column], records: Sequence[bytes]) -> list[Colum
             if field.get("name") == "org.apache.kafka.connect.data.Decimal":
                 number = Type("decimal", scale=int(field["parameters"]["scale"]))
                 column.declared, column.is_base64 = [Declared(number, bool(field.get("optional")))], True
-            elif field.get("name") in _LOCAL_TIMES:
-                column.declared = [Declared(_LOCAL_TIMES[field["name"]], bool(field.get("optional")))]
+            elif field.get("name") in _TIMES:
+                column.declared = [Declared(_TIMES[field["name"]], bool(field.get("optional")))]
     return [*payload.values()] or columns
+
+
+def declare_times_of_avro(columns: Sequence[Column], head: bytes) -> None:
+    """Declare the instants of an Avro file by the schema in its first bytes. As JSON, they look like any text."""
+    with suppress(RejectedError, InvalidSchemaError):  # a header may be longer
+        header, _ = first_value(_AVRO_HEADER, head)
+        text = b64decode(header["meta"]["avro.schema"]).decode()
+        root = Declared(avro.type_of(Schema("avro", text)))
+        for column in columns:
+            declared = root.find(column.parts)
+            is_instant = declared is not None and declared.type.kind == "time" and not declared.type.is_local
+            is_of_connect = declared is not None and declared.type.kind == "int"  # only its name made it a text
+            if (is_instant or is_of_connect) and text_of(column.values[0] if column.values else "").endswith("Z"):
+                column.declared = [Declared(Type("time", unit="ms"))]
 
 
 def _declare_dates(columns: list[Column]) -> None:

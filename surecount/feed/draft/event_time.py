@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
+
+import numpy as np
 
 from surecount._util import clock
 from surecount.engine.fields import time_texts
 from surecount.engine.fields.reasons import RejectedError
-from surecount.errors import SurecountError
+from surecount.engine.windowing import window_bounds
 from surecount.feed.draft.columns import Column, Value, text_of
-from surecount.model.spec import DAY_MS, EventTime, TimeUnit
+from surecount.feed.draft.wishes import question
+from surecount.model.spec import DAY_MS, MAX_EVENT_TIME_MS, EventTime, TimeUnit, Window
 
 _DATES = (
     "%d/%m/%Y", "%m/%d/%Y", "%d.%m.%Y", "%d-%m-%Y", "%m-%d-%Y", "%Y/%m/%d", "%Y.%m.%d", "%Y-%m-%d", "%Y%m%d",
@@ -20,22 +23,26 @@ _DATES = (
     "%d %B %Y", "%B %d, %Y", "%a, %d %b %Y", "%A, %B %d, %Y",
     "%d-%m-%y", "%m-%d-%y", "%y/%m/%d", "%y-%m-%d", "%y.%m.%d", "%Y.%m.%d.",
 )  # fmt: skip
-_CLOCKS = ("%H:%M", "%H:%M:%S", "%H:%M:%S.%f", "%I:%M %p", "%I:%M:%S %p", "%I:%M:%S\u202f%p", "%H%M%S")
+_CLOCKS = ("%H:%M", "%H:%M:%S", "%H:%M:%S.%f", "%I:%M %p", "%I:%M:%S %p", "%I:%M:%S\u202f%p", "%H%M%S", "%H:%M:%S%.f")
+_BETWEEN = {"%d/%b/%Y": (":",), "%Y%m%d": ("T", "", " "), "%Y-%m-%d": (" ", ", ", "T")}
 _FORMATS = (
     *_DATES,
     *(
         f"{date}{between}{time}{offset}"
         for date in _DATES
-        for between in ((":",) if date == "%d/%b/%Y" else ("T", "", " ") if date == "%Y%m%d" else (" ", ", "))
+        for between in _BETWEEN.get(date, (" ", ", "))
         for time in _CLOCKS
-        for offset in ("", " %z", "%z", " %Z")
+        for offset in ("", " %z", "%z", " %Z", " %Z%z", " %Z %z", " %Z (%z)")
     ),
     "%Y-%m-%dZ",
     "%a %b %d %H:%M:%S %z %Y",
     "%a %b %d %H:%M:%S %Y",
     "%a %b %d %H:%M:%S %Z %Y",
+    "%a %b %d %H:%M:%S %Z%z %Y",
+    "%a %b %d %I:%M:%S %p %Z %Y",
     "%a %b %d %Y %H:%M:%S GMT%z",
 )
+_CODE = re.compile(r"%\.?.")
 _MAY_BE_A_DATE = re.compile(r"\d{1,4}[-/. ]\w{1,9}[-/. ]\d{2}|\d{8}(\d{6}|T\d|$)|\w{3,9},? +(\w{3,9} +)?\d{1,2},? \w")
 _SERIAL_OF_1970, _SERIAL_OF_2000 = 25_569, 36_526
 _PER_SECOND: dict[TimeUnit, int] = {"s": 1, "ms": 10**3, "us": 10**6, "ns": 10**9}
@@ -48,8 +55,10 @@ _TIME_WORDS = {
 }  # fmt: skip
 _OTHER_TIMES = {
     "end", "updated", "modified", "expires", "expiry", "deleted", "due", "birth", "last", "received", "windowend",
+    "export", "exported", "ingest", "ingested", "ingestion", "loaded", "synced", "processed",
 }  # fmt: skip
-_WITH_A_LETTER_Z = ("%Y-%m-%dT%H:%M:%SZ", "%Y-%m-%dT%H:%M:%S.%fZ")
+"""Words for the end of an event, and for what has happened to its record since."""
+_CLOSE_MS = 60_000
 
 
 @dataclass(frozen=True)
@@ -69,6 +78,11 @@ class Times:
     def valid(self) -> int:
         """The number of records that have such a time."""
         return sum(self.column.counts[value] for value in self.ms)
+
+    @property
+    def is_complete(self) -> bool:
+        """Whether nearly all records have such a time."""
+        return self.valid >= 0.95 * self.column.total
 
     @property
     def are_dates(self) -> bool:
@@ -104,12 +118,6 @@ def _ms(column: Column, value: Value, style: EventTime) -> int | None:
     return time_texts.from_local(int(number * 1000 / per_second), style)
 
 
-def local_format(times: Times, zone: str) -> str | None:
-    """The format that reads all these times on the clock of a zone, although they end in Z."""
-    tried = (Times(times.column, EventTime("", zone=zone, format=text)) for text in _WITH_A_LETTER_Z)
-    return next((way.style.format for way in tried if way.valid == times.valid), None)
-
-
 def has_serial_dates(column: Column) -> bool:
     """Whether a field has only numbers that, as a spreadsheet's days since 1900, are from 2000 to next year."""
     last = _SERIAL_OF_1970 + clock.now_ms() // DAY_MS + 365
@@ -131,6 +139,20 @@ def has_time_name(column: Column) -> bool:
     return not (_TIME_WORDS | _OTHER_TIMES).isdisjoint(column.words)
 
 
+def is_other_time(column: Column) -> bool:
+    """Whether the name of a field says that it is not the time of the event itself."""
+    words = {*column.words}
+    return bool(words & _OTHER_TIMES) or {"billing", "period"} <= words
+
+
+def has_unread_times(column: Column) -> bool:
+    """Whether the first values of a field look like times, by its name or by their date and clock."""
+    texts = [value for value in column.values[:_PROBES] if isinstance(value, str) and value not in column.numbers]
+    if has_time_name(column):
+        return any(len(re.findall(r"\d+", text)) > 1 and re.search(r"(19|20)\d\d|:\d\d ", text) for text in texts)
+    return any(may_be_a_date(text) and len(text) < 50 and re.search(r"\d:\d\d", text) for text in texts)
+
+
 def readings(column: Column, zone: str, time_format: str | None = None) -> list[Times]:
     """Return the ways that read most of a field's values as times: none, one, or several that give different times."""
     distinct = list(column.counts)
@@ -141,11 +163,11 @@ def readings(column: Column, zone: str, time_format: str | None = None) -> list[
     plain += [EventTime("", "d", zone_of_numbers)] if column.declared_kind == "time" and column.is_numeric else []
     has_zone_name = any(re.fullmatch(time_texts.ZONE_NAME, text_of(value)[:200]) for value in probes)
     is_date = any(_MAY_BE_A_DATE.match(text_of(value)) for value in probes)
-    formats = [time_format] if time_format else _FORMATS if is_date else ()
-    formatted = (EventTime("", zone=None if re.search("%[zZ]", text) else zone, format=text) for text in formats)
+    formats = [time_format] if time_format else _formats_for(probes) if is_date else ()
+    formatted = (_style(text, zone) for text in formats)
     for styles in (() if time_format else plain, formatted):
         best: list[Times] = []
-        for style in (replace(one, zone_name=has_zone_name) for one in styles):
+        for style in (replace(one, zone_name=has_zone_name and not one.abbreviations) for one in styles):
             if sum(_ms(column, value, style) is not None for value in probes) * 3 < len(probes):
                 continue
             times = Times(column, style)
@@ -158,6 +180,20 @@ def readings(column: Column, zone: str, time_format: str | None = None) -> list[
         if best:
             return _plausible(best)
     return []
+
+
+def _formats_for(probes: Sequence[Value]) -> Iterator[str]:
+    """Yield the known formats, without those whose signs no probe has: compiling a format takes long."""
+    signs = {*"".join(map(text_of, probes))}
+    for text in _FORMATS:
+        if signs.issuperset(_CODE.sub("", text)):
+            yield text
+
+
+def _style(time_format: str, zone: str) -> EventTime:
+    if "%z" in time_format or ("%Z" in time_format and zone == "UTC"):
+        return EventTime("", format=time_format)
+    return EventTime("", zone=zone, format=time_format, abbreviations="%Z" in time_format)
 
 
 def _plausible(ways: list[Times]) -> list[Times]:
@@ -187,26 +223,49 @@ def candidates(columns: Sequence[Column], zone: str, time_format: str | None) ->
 
     def rank(ways: list[Times]) -> tuple[bool, bool, bool, bool, bool, int]:
         column, times = ways[0].column, ways[0]
-        is_complete, is_other = times.valid >= 0.95 * column.total, not _OTHER_TIMES.isdisjoint(column.words)
         is_named_so = {*column.words} <= {"event", "time", "timestamp", "ts", "datetime"}
-        return is_complete, not is_other, column.is_instant, is_named_so, has_time_name(column), len(times.ms)
+        return (
+            times.is_complete,
+            not is_other_time(column),
+            column.is_instant,
+            is_named_so,
+            has_time_name(column),
+            len(times.ms),
+        )
 
     return sorted(found, key=rank, reverse=True)
 
 
 def only(ways: list[Times]) -> Times:
-    """Return the one reading of a field. Raises SurecountError if its dates fit several formats.
-
-    With slashes and dots, a year of two digits is so rarely the first that any other reading is preferred.
-    """
-    usual = [way for way in ways if not (way.style.format or "").startswith(("%y/", "%y."))]
-    if len(usual) == 1:
-        return usual[0]
+    """Return the one reading of a field. Raises SurecountError if its dates fit several formats."""
     if len(ways) > 1:
         first, second = ways[:2]
         example = next(value for value, ms in first.ms.items() if second.ms.get(value) != ms)
-        raise SurecountError(
-            f"{first.column.name} has dates such as {text_of(example)}, and none shows whether the day comes first",
+        raise question(
+            f"{first.column.name} has dates such as {text_of(example)}, and none shows which number is the day",
             "choose " + " or ".join(f"--time-format '{one.style.format}'" for one in ways),
         )
     return ways[0]
+
+
+def is_ruled_out(other: Times, chosen: Times) -> bool:
+    """Whether a field cannot be the event time instead of the chosen one: by its name, or as records lack it."""
+    if is_other_time(chosen.column):
+        return is_other_time(other.column) and chosen.is_complete and not other.is_complete
+    return is_other_time(other.column) or (chosen.is_complete and not other.is_complete)
+
+
+def moves_records(other: Times, chosen: Times, windows: Sequence[Window], *, is_whole: bool) -> bool:
+    """Whether another field would put a record in another window. Of a part of the input, it must also be close."""
+    pairs = []
+    for row, value in chosen.column.by_row.items():
+        own_ms, other_ms = chosen.ms.get(value), other.ms.get(other.column.by_row.get(row, ""))
+        if own_ms is not None and other_ms is not None:
+            pairs.append((own_ms, other_ms))
+    own, others = np.array(pairs, np.int64).reshape(-1, 2).clip(0, MAX_EVENT_TIME_MS).T
+    gaps = own - others
+    if other.are_dates and not chosen.are_dates and (np.abs(gaps - DAY_MS // 2) < DAY_MS).all():
+        return False  # it is the day of the chosen time, in some zone
+    if not is_whole and (np.abs(gaps) > _CLOSE_MS).any():
+        return True
+    return any((window_bounds.starts(window, own) != window_bounds.starts(window, others)).any() for window in windows)

@@ -2,30 +2,36 @@
 
 from __future__ import annotations
 
-import difflib
 import re
 import shlex
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, Literal
 
 from pydantic import TypeAdapter, ValidationError
 
 from surecount._util import clock
-from surecount._util.wording import agreeing, plural
+from surecount._util.wording import plural
 from surecount.errors import SurecountError
-from surecount.feed.draft import changes, event_time, measures, row_checks, sum_checks, table_options, units, windows
-from surecount.feed.draft.columns import Column, Value, text_of
+from surecount.feed.draft import (
+    changes,
+    id_checks,
+    measures,
+    row_checks,
+    sum_checks,
+    table_options,
+    units,
+    windows,
+)
+from surecount.feed.draft.columns import Column, names_of, text_of
 from surecount.feed.draft.event_time import Times
 from surecount.feed.draft.sample import Sample
 from surecount.feed.draft.table import Table
+from surecount.feed.draft.time_choice import TimeChoice
+from surecount.feed.draft.wishes import DIFFERING_COPIES, REPEATED_IDS, REWRITTEN_VALUES, Wishes, question
 from surecount.model.config import format_duration
-from surecount.model.config.fields import EventTimeField
 from surecount.model.config.names import FieldPath
 from surecount.model.config.windows import memory_of
-
-REPEATED_IDS = "repeated_ids"
-"""The code with which ``--accept`` says that records count although they repeat an id."""
 
 _MINUTE, _HOUR, _DAY = 60_000, 3_600_000, 86_400_000
 _ROUND_MS = (5_000, _MINUTE, 10 * _MINUTE, _HOUR, *(days * _DAY for days in (1, 2, 7, 30, 90, 365, 400)))
@@ -33,20 +39,6 @@ _ROUND_YEARS_MS = tuple(years * 366 * _DAY for years in (2, 5, 10))
 _LONGEST_AHEAD = 365 * _DAY
 _DEFAULT_MAX_VALUE = 1 << 20
 _FIELD_PATH: TypeAdapter[str] = TypeAdapter(FieldPath)
-
-
-@dataclass(frozen=True)
-class Wishes:
-    """What the user has chosen, with fields by their dotted paths. The rest is guessed; ``keys = ()`` means no key."""
-
-    time: str | None = None
-    time_format: str | None = None
-    zone: str | None = None
-    keys: tuple[str, ...] | None = None
-    sums: tuple[str, ...] | None = None
-    windows: tuple[str, ...] = ()
-    event_id: tuple[str, ...] = ()
-    counts_repeats: bool = False
 
 
 @dataclass
@@ -68,17 +60,16 @@ class Draft:
 
 
 def guess(sample: Sample, wishes: Wishes, topic: str) -> Draft:
-    """Draft a pipeline. Raises SurecountError if a wish does not fit the sample, or if its dates are ambiguous."""
+    """Draft a pipeline. Raises SurecountError if a wish does not fit the sample, or if a guess could move a number."""
     return _Guess(sample, wishes, topic).draft
 
 
 class _Guess:
     def __init__(self, sample: Sample, wishes: Wishes, topic: str) -> None:
         self._sample, self._wishes, self.draft = sample, wishes, Draft()
-        self._zone = wishes.zone or "UTC"
+        self._zone = wishes.zone_of_windows
         self._by_name = {column.name: column for column in sample.columns}
         self._source, self._aggregate = self.draft.source, self.draft.aggregate
-        self._refuted_ids: list[Column] = []
         self._source.settings["topics"] = [topic]
         self._aggregate.settings["name"] = "total"
         if sample.format:
@@ -87,13 +78,20 @@ class _Guess:
             self._be_lenient("the cells of a table are texts" if sample.is_table else "records have a byte order mark")
         self._changes = changes.recognized(sample.columns)
         self._columns = self._of_new_rows()
-        times = self._event_time()
+        self._restore_integers()
+        choice = TimeChoice(sample, wishes, self._changes)
+        times = choice.times
+        self._use_time(choice)
         behind_ms = self._order(times) if times else 0
-        ids = self._event_id()
+        lengths = self._lengths(times)
+        choice.check_rivals([windows.parsed(length, self._zone) for length in lengths])
+        ids = self._event_id(times)
         keys = self._keys()
         sums = self._sums()
+        self._check_shapes(keys, "--key", is_named=wishes.keys is not None)
+        self._check_shapes(sums, "--sum", is_named=wishes.sums is not None)
+        self._check_values([*ids, *keys], times)
         self._check_sums(sums, keys, ids, times)
-        lengths = self._lengths(times)
         self.draft.shorter = windows.shorter_copies(self._aggregate, lengths, self._zone)
         window_ms = windows.parsed(lengths[0], self._zone).length_ms
         if ids:
@@ -106,25 +104,31 @@ class _Guess:
         """Return the fields to choose from. Of the changes of a table, only those that add a row count."""
         if self._changes is None:
             return self._sample.columns
-        tool, operation, adding, row, table = self._changes
+        tool, operation, adding, row, _ = self._changes
         self._source.settings["where"] = [self._use(operation, "filter", {"one_of": [*adding]}, False)]
         self._source.remark(
             "where",
             f"These are changes of {tool}. Assumed: a row counts as it was inserted, or read by a snapshot. Updates "
             f"and deletes are filtered: {self._changes.others:,} of {operation.total:,}.",
         )
-        if table is not None and len(table.counts) > 1:
-            names = ", ".join(text_of(name)[:40] for name in [*table.counts][:5])
-            self._source.warn("where", f"Rows of the tables {names} are added up. Add a condition on {table.name}.")
         return row
 
-    def _column(self, option: str, name: str) -> Column:
-        if name not in self._by_name:
-            names = {known.lower(): known for known in self._by_name}
-            close = [names[one] for one in difflib.get_close_matches(name.lower(), names)]
-            hint = f"did you mean {close[0]}?" if close else f"its fields: {', '.join([*self._by_name][:40])}"
-            raise SurecountError(f"{option} {name}: {self._sample.name} has no such field", hint)
-        return self._by_name[name]
+    def _restore_integers(self) -> None:
+        """Read 1001.0 as 1001 in the fields that may become keys or ids. In a version, the point belongs there."""
+        named = {*(self._wishes.keys or ()), *self._wishes.event_id}
+        for column in self._sample.columns:
+            is_version = "version" in column.name.lower()
+            is_summed = column.name in (self._wishes.sums or ())
+            if not (is_version or is_summed) and (column.name in named or measures.has_label_name(column)):
+                column.drop_points()
+
+    def _doubt(self, setting: Literal["key", "sum"], fields: Sequence[Column], text: str) -> None:
+        """Ask about a doubt on these guessed keys or sums. Once the user has named them, it is a warning."""
+        named = self._wishes.keys if setting == "key" else self._wishes.sums
+        if named is None:
+            options = " ".join(f"--{setting} {shlex.quote(field.name)}" for field in fields) or "--no-key"
+            raise question(text, f"to add up all records as they are, give {options}")
+        self._aggregate.warn(setting, text)
 
     def _unused(self) -> list[Column]:
         wished = {*(self._wishes.keys or ()), *(self._wishes.sums or ())}
@@ -154,114 +158,33 @@ class _Guess:
         is_in_data = self._sample.has_binary_events and column.parts[0] == "data" and "field" in _place(column)
         return name if is_in_data and name and name not in self._by_name else None
 
-    def _event_time(self) -> Times | None:
-        wishes, source = self._wishes, self._source
-        zone = wishes.zone or "UTC"
-        try:
-            EventTimeField(field="time", zone=zone, **_style(wishes.time_format, "iso8601"))
-        except ValidationError as error:
-            raise SurecountError(error.errors()[0]["msg"].removeprefix("Value error, ")) from error
-        found = event_time.candidates(self._columns, zone, wishes.time_format)
-        if not found and self._columns is not self._sample.columns:
-            found = event_time.candidates(self._sample.columns, zone, wishes.time_format)
-        if self._sample.format == "cloudevents":
-            found.sort(key=lambda ways: ways[0].column.name != "time" or 2 * ways[0].valid <= self._sample.objects)
-        self.draft.times = {ways[0].column for ways in found}
-        if wishes.time == "kafka" and "kafka" not in self._by_name:
-            source.settings["event_time"] = "kafka"
-            return None
-        if wishes.time is not None:
-            found = [event_time.readings(self._column("--time", wishes.time), zone, wishes.time_format)]
-        if not (found and found[0]):
-            self._without_time()
-            return None
-        if is_utc_by_format := found[0][0].column.name == self._sample.utc_column:
-            found[0] = event_time.readings(found[0][0].column, "UTC", wishes.time_format)
-        times = event_time.only(found[0])
-        column, style = times.column, times.style
-        self.draft.times.add(column)
+    def _use_time(self, choice: TimeChoice) -> None:
+        self.draft.times = choice.columns
+        for text in choice.remarks:
+            self._source.remark("event_time", text)
+        if (times := choice.times) is None:
+            self._source.settings["event_time"] = "kafka"
+            return
+        column, style, source = times.column, times.style, self._source
+        # The job converts a timestamp that has a schema to any unit.
+        is_typed = column.is_instant and self._sample.registry is not None
+        settings = {} if is_typed else _style(style.format, style.unit)
         # Without a zone of their own, dates follow a later change of the windows' zone.
-        has_own_zone = style.zone and not (times.are_dates and style.zone == (wishes.zone or "UTC"))
-        settings = {**_style(style.format, style.unit), **({"zone": style.zone} if has_own_zone else {})}
-        settings |= {"zone_name": True} if style.zone_name else {}
-        used = self._use(column, "event time", {} if column.is_instant else settings, times.needs_lenient)
+        if style.zone and not (times.are_dates and style.zone == self._zone):
+            settings["zone"] = style.zone
+        if style.zone_name:
+            settings["zone_name"] = True
+        used = self._use(column, "event time", settings, times.needs_lenient)
         source.settings["event_time"] = used if isinstance(used, dict) else {"field": used}
-        if others := [ways[0].column for ways in found[1:]]:
-            source.remark("event_time", f"Assumed: {column.name} is the event time. Other times: {_names(others)}.")
         if (pair := table_options.date_and_clock(self._columns)) and pair[0] is column:
             source.remark("event_time", f"{pair[1].name} has the time of day, and is not read: records count at 00:00.")
-        if is_utc_by_format:
-            source.remark("event_time", "The times of a W3C log are in UTC.")
-        elif has_own_zone and wishes.zone is None:
-            source.remark("event_time", "Assumed: times without an offset are in UTC. If not, change zone.")
-            if named := table_options.zone_beside(column, self._columns, self._sample.reading):
-                source.warn(
-                    "event_time",
-                    f"{column.name} has no offset, and {named.name} has {text_of(named.values[0])[:40]!r}. If that is "
-                    "the zone of these times, give it with --zone, such as --zone America/Los_Angeles.",
-                )
-        for other in (way for way in found[0] if way is not times):
-            source.warn(
-                "event_time",
-                f"In dates such as {text_of(column.values[0])[:40]}, the year may come first. If it does, give "
-                f"--time-format '{other.style.format}'.",
-            )
-        if "%y" in (style.format or "") and wishes.time_format is None:
+        if "%y" in (style.format or "") and self._wishes.time_format is None:
             source.remark("event_time", f"Assumed: times are written as {style.format}. If not, give --time-format.")
         if not style.is_text:
-            source.remark("event_time", f"Assumed: {column.name} counts {style.unit} since 1970.")
-        self._check_local_times(times)
-        if self._changes is not None and column not in self._changes.row:
-            source.warn(
-                "event_time",
-                f"{column.name} is the time of a change, not of its row: a new snapshot counts all rows again. If the "
-                "table has a time that never changes, give it with --time.",
-            )
+            clock_text = f", on the clock of {style.zone}" if "zone" in settings else ""
+            source.remark("event_time", f"Assumed: {column.name} counts {style.unit} since 1970{clock_text}.")
         if lacking := column.total - times.valid:
             source.remark("event_time", f"Records without such a time are rejected: {lacking:,} of {column.total:,}.")
-        return times
-
-    def _check_local_times(self, times: Times) -> None:
-        """Warn of values that are read as UTC but may be dates or local times, if the windows have a zone."""
-        column, zone = times.column, self._wishes.zone
-        if zone is None or zone == "UTC" or times.style.zone or column.is_instant or times.are_dates:
-            return
-        if times.style.is_text:
-            if times.are_midnights or column.is_local_time:
-                written = event_time.local_format(times, zone)
-                cure = f"give --time-format '{written}'" if written else "let a transform remove its offset"
-                text = f"{column.name} is read as UTC. If it is a date, or a time without a zone, {cure}."
-                self._source.warn("event_time", text)
-            return
-        is_of_debezium = self._changes is not None and self._changes.tool == "Debezium" and column in self._changes.row
-        if is_of_debezium or times.are_midnights:
-            self._source.warn(
-                "event_time",
-                f"{column.name} is read as UTC. If it is a date, or a time without a zone such as a DATETIME, add "
-                f'zone = "{zone}" to event_time.',
-            )
-
-    def _without_time(self) -> None:
-        wishes = self._wishes
-        named = [one for one in self._sample.columns if one.values and event_time.has_time_name(one)]
-        suspect = self._by_name[wishes.time] if wishes.time else named[0] if named else None
-        example = f"{suspect.name} has {''.join(map(text_of, suspect.values[:1]))[:40]!r}" if suspect else ""
-        if suspect and self._sample.is_table and event_time.has_serial_dates(suspect):
-            raise SurecountError(
-                f"{example}, which looks like a spreadsheet's number for a date",
-                "format the column as a date, and export it again; --time kafka counts rows at the time of sending",
-            )
-        if wishes.time or wishes.time_format:
-            raise SurecountError(
-                f"no times were found in {self._sample.name}{example and ': '}{example}",
-                "--time names the field, and --time-format its layout, such as '%d.%m.%Y %H:%M'",
-            )
-        self._source.settings["event_time"] = "kafka"
-        self._source.remark(
-            "event_time",
-            f"Assumed: no field is a time{example and f' ({example})'}. Records count at their Kafka timestamp, "
-            "which for a file is the time of sending.",
-        )
 
     def _order(self, times: Times) -> int:
         """Set how far times may be behind and ahead. Return how far one is behind its partition's newest, in ms."""
@@ -285,17 +208,16 @@ class _Guess:
             source.remark("max_ahead", f"Times are up to {_about(ahead_ms)} in the future. Later ones are rejected.")
         return behind_ms
 
-    def _event_id(self) -> list[Column]:
-        ids = [self._column("--event-id", name) for name in self._wishes.event_id]
-        if not ids:
-            complete = {one.name: one for one in self._columns if not one.nulls}
-            if self._sample.format == "cloudevents" or {"specversion", "source", "id"} <= complete.keys():
-                ids = [self._by_name[name] for name in ("source", "id") if name in self._by_name]
-            else:
-                ids = [one for one in complete.values() if one.words == ["event", "id"]][:1]
-                ids = [*filter(self._identifies, ids)] or self._id_of_copies()
-            if ids:
-                self._source.remark("event_id", f"Assumed: records with the same {_names(ids)} are one event.")
+    def _event_id(self, times: Times | None) -> list[Column]:
+        named = [self._sample.column("--event-id", name) for name in self._wishes.event_id]
+        ids = named or self._standard_id()
+        if ids and not self._identifies(ids, times):
+            ids = []
+        if not ids and REPEATED_IDS not in self._wishes.accepted:
+            field = sum_checks.id_of_copies(self._unused(), self._sample.columns)
+            ids = [field] if field else []
+        if ids and not named:
+            self._source.remark("event_id", f"Assumed: records with the same {names_of(ids)} are one event.")
         for column in ids:
             settings, is_lenient = measures.key_settings(column)
             if settings.pop("optional", False):
@@ -303,9 +225,67 @@ class _Guess:
             self._source.settings.setdefault("event_id", []).append(self._use(column, "event id", settings, is_lenient))
         return ids
 
-    def _id_of_copies(self) -> list[Column]:
-        field = None if self._wishes.counts_repeats else sum_checks.id_of_copies(self._unused(), self._sample.columns)
-        return [field] if field else []
+    def _standard_id(self) -> list[Column]:
+        """The id of CloudEvents, or a field that is called event_id."""
+        complete = {one.name: one for one in self._columns if not one.nulls}
+        if self._sample.format == "cloudevents" or {"specversion", "source", "id"} <= complete.keys():
+            return [self._by_name[name] for name in ("source", "id") if name in self._by_name]
+        return [one for one in complete.values() if one.words == ["event", "id"]][:1]
+
+    def _identifies(self, ids: list[Column], times: Times | None) -> bool:
+        """Whether fields are to be the event id. Asks if records that repeat them may be other events."""
+        wishes = self._wishes
+        unused = [column for column in self._unused() if column not in ids]
+        sums = (
+            measures.sums(unused)
+            if wishes.sums is None
+            else [self._sample.column("--sum", name) for name in wishes.sums]
+        )
+        keys = (
+            measures.keys(unused)[:1] if wishes.keys is None else [self._sample.column("--key", n) for n in wishes.keys]
+        )
+        rows = range(len(self._sample.records)) if self._changes is None else self._changes.adding_rows
+        repeats = id_checks.repeats(ids, [*sums, *keys], times.column if times else None, rows)
+        if repeats.unlike and REPEATED_IDS in wishes.accepted and not wishes.event_id:
+            return False
+        if repeats.unlike and DIFFERING_COPIES not in wishes.accepted:
+            otherwise = (
+                "give --event-id for each field that identifies an event"
+                if wishes.event_id
+                else f"give `--accept {REPEATED_IDS}`"
+            )
+            raise question(
+                f"{self._sample.name}: {repeats.fact}",
+                f"if only the first is to count, give `--accept {DIFFERING_COPIES}`; if each is an event, {otherwise}",
+            )
+        if repeats.total:
+            self._source.remark("event_id", f"{repeats.fact}. Only the first counts.")
+        return True
+
+    def _check_shapes(self, used: Sequence[Column], option: str, *, is_named: bool) -> None:
+        """Check fields that are a value in some records, and an object in others. A pipeline reads one shape."""
+        for column in used:
+            other = next((other for other in self._columns if _has_other_shape(column, other)), None)
+            if other is None:
+                continue
+            outer, inner = sorted((column, other), key=lambda field: len(field.parts))
+            fact = f"{outer.name} is a value in {plural(len(outer.values), 'records')}, and an object in others"
+            if not is_named or other in self.draft.roles:
+                choices = " or ".join(f"{option} {shlex.quote(field.name)}" for field in (outer, inner))
+                raise question(fact, f"name one shape, such as {choices}; a transform can convert the other")
+            self._aggregate.warn(option.lstrip("-"), f"{fact}. One shape is rejected, unless a transform converts it.")
+
+    def _check_values(self, fields: Sequence[Column], times: Times | None) -> None:
+        """Ask about ids, keys and times that a tool may have rewritten."""
+        if REWRITTEN_VALUES in self._wishes.accepted:
+            return
+        doubts = [*map(id_checks.rounded, fields), *map(id_checks.lookalikes, fields)]
+        if times is not None and self._sample.is_table and not times.style.is_text:
+            doubts.append(id_checks.rounded(times.column))
+        for doubt in filter(None, doubts):
+            raise question(
+                doubt, f"correct the data; to count the values as they are, give `--accept {REWRITTEN_VALUES}`"
+            )
 
     def _check_sums(self, sums: list[Column], keys: list[Column], ids: list[Column], times: Times | None) -> None:
         """Say what in the sample speaks against adding up all records. Only the user knows what it means."""
@@ -313,31 +293,40 @@ class _Guess:
         if times is not None:
             timed = {row: times.ms[value] for row, value in times.column.by_row.items() if value in times.ms}
             order = sorted(timed, key=timed.__getitem__)
-        for text in sum_checks.counters(sums, keys, self._unused(), order):
-            self._aggregate.warn("sum", text)
-        fields = [column for column in self._columns if column not in (*ids, *sums, *self._refuted_ids)]
+        for counter in sum_checks.counters(sums, keys, self._unused(), order):
+            if counter.is_likely:
+                self._doubt("sum", sums, counter.text)
+            else:
+                self._aggregate.warn("sum", counter.text)
+        table = self._changes.table if self._changes else None
+        if table is not None and len(table.counts) > 1 and table not in keys:
+            names = ", ".join(text_of(name)[:40] for name in [*table.counts][:5])
+            option = f"--key {shlex.quote(table.name)}"
+            self._doubt("key", keys, f"Rows of the tables {names} are added up. To keep them apart, add {option}.")
+        fields = [column for column in self._columns if column not in (*ids, *sums)]
         repeated = sum_checks.repeated_ids(fields, ids, keys, sums, times.column if times else None)
         for repeat in repeated:
-            if repeat.may_be_event_id and not ids and not self._wishes.counts_repeats:
-                raise SurecountError(
+            if repeat.may_be_event_id and not ids and REPEATED_IDS not in self._wishes.accepted:
+                raise question(
                     f"{self._sample.name}: {repeat.fact}, and would count again",
                     f"if they are copies, give `--event-id {shlex.quote(repeat.field.name)}`; if each is an event, "
                     f"give `--accept {REPEATED_IDS}`",
-                    exit_code=1,
                 )
             self._source.remark("topics", repeat.text)
         if not (ids or repeated):
             self._note_equal_records()
         for text in row_checks.taking_back(sums, keys, self._unused()):
-            self._aggregate.warn("sum", text)
+            self._doubt("key", keys, text)
         # The updates of a table are filtered, and records with an event id are told apart by it.
         may_be_versions = not ids and self._changes is None
         # A stream's total has the time of its window, and may have that of its update, too.
         bounds = [column for column in self._columns if column in self.draft.times and row_checks.is_of_window(column)]
         time = bounds[0] if bounds else times and times.column
         if time and may_be_versions and (versions := row_checks.versions(time, sums, keys, self._unused())):
-            say = self._aggregate.warn if versions.are_likely else self._aggregate.remark
-            say("sum", versions.text)
+            if versions.are_likely:
+                self._doubt("sum", sums, versions.text)
+            else:
+                self._aggregate.remark("sum", versions.text)
 
     def _note_equal_records(self) -> None:
         records = [record if self._sample.format else record.strip() for record in self._sample.records if record]
@@ -347,37 +336,6 @@ class _Guess:
                 f"{plural(copies, 'records equal', of=len(records))} an earlier one. Assumed: all count. "
                 "If they are copies, give --event-id for each field that identifies an event.",
             )
-
-    def _repeats(self, column: Column) -> tuple[int, int]:
-        """How many records repeat a value, and how many of these differ from the first with that value."""
-        first: dict[Value, int] = {}
-        pairs = [(first.setdefault(value, row), row) for row, value in zip(column.rows, column.values, strict=True)]
-        if not (repeats := [(earlier, row) for earlier, row in pairs if earlier != row]):
-            return 0, 0
-        # A copy may have another time, or the number of its attempt. But then most records are no copies.
-        compared = [*measures.sums(self._unused()), *measures.keys(self._unused())[:1]]
-        compared += [self._by_name[name] for name in self._wishes.sums or () if name in self._by_name]
-        compared += self.draft.roles if 2 * len(repeats) > len(pairs) else ()
-        unlike: set[int] = set()
-        for values in (one.by_row for one in compared):
-            unlike |= {row for earlier, row in repeats if values.get(earlier) != values.get(row)}
-        return len(repeats), len(unlike)
-
-    def _identifies(self, column: Column) -> bool:
-        """Whether the records that repeat a value are copies, and not other events of the same kind."""
-        repeats, unlike = self._repeats(column)
-        if not repeats:
-            return True
-        differing = f"{unlike:,} {agreeing(unlike, 'differ')} from its first"
-        text = f"{plural(repeats, 'records repeat')} a value of {column.name}, and {differing}."
-        if 2 * unlike > repeats:
-            self._refuted_ids.append(column)
-            self._source.remark(
-                "topics", f"{text} Assumed: it is no event id, and all count. If it is, give --event-id."
-            )
-            return False
-        self._source.remark("event_id", text)
-        return True
 
     def _horizon(self, window_ms: int, behind_ms: int, *, has_times: bool) -> None:
         """Set how long ids are kept, where the defaults would be too short."""
@@ -394,16 +352,14 @@ class _Guess:
             found = measures.keys([one for one in self._unused() if not one.is_type_name])
             keys = found[:1]
             text = f"Assumed: one result for each {keys[0].name}." if keys else "No field makes groups: one total."
-            self._aggregate.remark("key", text + (f" Other keys: {_names(found[1:])}." if found[1:] else ""))
+            self._aggregate.remark("key", text + (f" Other keys: {names_of(found[1:])}." if found[1:] else ""))
         else:
-            keys = [self._column("--key", name) for name in self._wishes.keys]
+            keys = [self._sample.column("--key", name) for name in self._wishes.keys]
         keys += self._kept_apart([column for column in self._columns if column not in keys])
         for column in keys:
             if column.kind in ("array", "object", "float") or (column.scale and bytes in map(type, column.counts)):
                 hint = "a key is a string, an integer or a boolean"
                 raise SurecountError(f"--key {column.name}: its type is {column.kind}", hint)
-        for text in filter(None, map(row_checks.lookalikes, keys)):
-            self._aggregate.warn("key", text)
         self._aggregate.settings["key"] = [
             self._use(one, "key", *measures.key_settings(one), is_in_results=True) for one in keys
         ]
@@ -438,7 +394,7 @@ class _Guess:
                 if measures.is_amount(column) and column.kind == "string" and re.search(r"\d", _odd(column)):
                     aggregate.remark("sum", f"{column.name} is left out: {_odd(column)!r} is not a plain number.")
         else:
-            sums = [self._column("--sum", name) for name in self._wishes.sums]
+            sums = [self._sample.column("--sum", name) for name in self._wishes.sums]
         aggregate.settings["sum"] = []
         has_guessed_scale = False
         for column in sums:
@@ -488,13 +444,15 @@ def _place(column: Column) -> dict[str, Any]:
     return {"path": list(column.parts)}
 
 
+def _has_other_shape(column: Column, other: Column) -> bool:
+    """Whether one of two fields is inside the other, and records have both."""
+    shared = min(len(column.parts), len(other.parts))
+    return other is not column and bool(other.values) and column.parts[:shared] == other.parts[:shared]
+
+
 def _odd(column: Column) -> str:
     """The commonest value that is not a number."""
     return "".join(text_of(value)[:40] or column.kind for value, _ in column.other_than_numbers.most_common(1))
-
-
-def _names(columns: Sequence[Column]) -> str:
-    return ", ".join(column.name for column in columns[:5]) + (", …" if len(columns) > 5 else "")
 
 
 def _rounded(ms: int, steps: tuple[int, ...] = _ROUND_MS) -> int:

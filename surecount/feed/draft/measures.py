@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from decimal import Context
 from typing import Any
 
-from surecount.feed.draft.columns import Column, text_of
+from surecount.feed.draft.columns import Column
 from surecount.model.spec import MAX_DIGITS
 
 _KEY_WORDS = (
@@ -42,10 +42,12 @@ _EXACT = Context(prec=1_000)
 
 def is_label(column: Column) -> bool:
     """Whether a field's numbers name things, as ids and codes do."""
-    has_zero_first = any(
-        len(text := text_of(value)) > 1 and text[0] == "0" and text.isdigit() for value in column.numbers
-    )
-    return (has_zero_first and not column.is_base64) or (bool(column.words) and column.words[-1] in _LABEL_WORDS)
+    return has_label_name(column) or (column.has_zero_first and not column.is_base64)
+
+
+def has_label_name(column: Column) -> bool:
+    """Whether a field is named as ids and codes are."""
+    return not _LABEL_WORDS.isdisjoint(column.words[-1:])
 
 
 def is_amount(column: Column) -> bool:
@@ -98,7 +100,7 @@ def key_settings(column: Column) -> tuple[dict[str, Any], bool]:
         settings["type"] = "bool"
     elif types == {bytes} and column.kind == "int" and all(abs(number) < 2**63 for number in column.numbers.values()):
         settings["type"] = "int"
-    return settings | _if_absent(column), not settings and bool(types & {bytes, bool})
+    return settings | _if_absent(column), column.had_points or (not settings and bool(types & {bytes, bool}))
 
 
 def sum_settings(column: Column, *, is_whole: bool) -> tuple[dict[str, Any], bool]:

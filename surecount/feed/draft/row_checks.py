@@ -1,10 +1,9 @@
-"""Check whether the rows of a sample add up: some may be versions of a total, refunds, or misspell a key."""
+"""Check whether the rows of a sample add up: some may be versions of a total, or refunds."""
 
 from __future__ import annotations
 
 import re
 import shlex
-import unicodedata
 from collections.abc import Iterator, Sequence
 from decimal import Decimal
 from itertools import pairwise
@@ -52,8 +51,8 @@ def versions(time: Column, sums: Sequence[Column], keys: Sequence[Column], other
     rising = [column for column, own in steps.items() if len(own) >= _FEWEST_RISES and min(own) > 0]
     how = f"and {rising[0].name} only rises among them" if rising else "with other amounts"
     text = (
-        f"{plural(len(repeats), 'records repeat', of=time.total)} the key and time of an earlier one, {how}. Assumed: "
-        "all count. If they are new versions of a total, their sum is too high: let their producer write only the "
+        f"{plural(len(repeats), 'records repeat', of=time.total)} the key and time of an earlier one, {how}. "
+        "If they are new versions of a total, their sum is too high: let their producer write only the "
         "last, or use max in windows as long as the producer's."
     )
     return Versions(text, bool(rising))
@@ -108,16 +107,3 @@ def _marks_taking_back(column: Column, value: Value) -> bool:
 
 def _is_positive(amount: Column, row: int) -> bool:
     return amount.numbers.get(amount.by_row.get(row, ""), 0) > 0
-
-
-def lookalikes(key: Column) -> str | None:
-    """Remark on two values of a key that look the same, but differ in their blanks or in how accents are stored."""
-    first: dict[str, str] = {}
-    for text in (value for value in key.counts if isinstance(value, str)):
-        seen = " ".join(unicodedata.normalize("NFC", text).split())
-        if (earlier := first.setdefault(seen, text)) != text:
-            return (
-                f"{key.name} has {earlier[:40]!a} and {text[:40]!a}. They look alike, but are two keys with their own "
-                "sums. If they are one, correct the data, or let a transform do it."
-            )
-    return None

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import codecs
+import difflib
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -16,6 +17,7 @@ from surecount.cluster.kafka.reader import partition_of
 from surecount.errors import SurecountError
 from surecount.feed.draft import cloudevents, connect, schemas, table_options
 from surecount.feed.draft.columns import Column, columns_of
+from surecount.feed.send import unpack
 from surecount.feed.send.forms import Expected, Form
 from surecount.feed.send.lines import opened
 from surecount.feed.send.reading import Reading
@@ -27,6 +29,7 @@ from surecount.model.registry.schemas import HEADER
 
 _MOST_RECORDS = 100_000
 _MOST_BYTES = 32 << 20
+_HEAD_BLOCKS = 4
 _PATIENCE_S = 10.0
 
 
@@ -64,6 +67,16 @@ class Sample:
         """Whether a record begins with a byte order mark."""
         return any(record.startswith(codecs.BOM_UTF8) for record in self.records)
 
+    def column(self, option: str, name: str) -> Column:
+        """Return the field that an option names. Raises SurecountError if there is none."""
+        by_name = {column.name: column for column in self.columns}
+        if name not in by_name:
+            names = {known.lower(): known for known in by_name}
+            close = [names[lower] for lower in difflib.get_close_matches(name.lower(), names)]
+            hint = f"did you mean {close[0]}?" if close else f"its fields: {', '.join([*by_name][:40])}"
+            raise SurecountError(f"{option} {name}: {self.name} has no such field", hint)
+        return by_name[name]
+
     def __str__(self) -> str:
         count = f"{'all' if self.is_whole else 'the first'} {plural(len(self.records), 'records')}"
         if len(self.records) == 1:
@@ -75,6 +88,8 @@ def of_file(file: Path | None, reading: Reading) -> Sample:
     """Read a file, or standard input for None. Raises SurecountError if it cannot be read or has no records."""
     with opened(file) as raw, form_of(raw, reading, Expected()) as (form, content):
         sample = _of_form(form, reading)
+        if form.format == "avro":
+            connect.declare_times_of_avro(sample.columns, _head(content.fd))
         if not sample.is_table:
             form.refuse_doubts()
             return sample
@@ -115,6 +130,13 @@ def of_values(name: str, values: list[bytes], registry: Registry | None, envelop
         registry=registry,
         envelopes=envelopes,
     )
+
+
+def _head(descriptor: int) -> bytes:
+    """The first bytes of a file, which may be compressed."""
+    with open(descriptor, "rb", closefd=False) as file:
+        compression = unpack.compression_of(next(unpack.blocks(file, None), b""))
+        return b"".join(islice(unpack.blocks(file, compression), _HEAD_BLOCKS))
 
 
 def _of_form(form: Form, reading: Reading) -> Sample:

@@ -14,6 +14,7 @@ from surecount.feed.draft import measures
 from surecount.feed.draft.columns import Column, Value, text_of
 
 _FEWEST_RISES = 3
+_RISES_OF_A_COUNTER = 10
 _RISES_PER_RESET = 10
 _MOST_SERIES_FIELDS = 8
 _MOST_PAIRED_FIELDS = 4
@@ -37,6 +38,13 @@ class RepeatedId(NamedTuple):
     may_be_event_id: bool
 
 
+class Rising(NamedTuple):
+    """A remark on a sum that only rises. It ``is_likely`` a counter if it rises too often for chance."""
+
+    text: str
+    is_likely: bool
+
+
 def id_of_copies(fields: Sequence[Column], all_fields: Sequence[Column]) -> Column | None:
     """Return a field that is named like an event's id, and repeats only in records that are equal in all fields."""
     named = [field for field in fields if _is_like_an_id(field) and _may_name_events(field, ()) and not field.nulls]
@@ -51,7 +59,7 @@ def id_of_copies(fields: Sequence[Column], all_fields: Sequence[Column]) -> Colu
 
 def counters(
     sums: Sequence[Column], keys: Sequence[Column], others: Sequence[Column], order: Sequence[int]
-) -> Iterator[str]:
+) -> Iterator[Rising]:
     """Yield a remark for each summed field that only rises: in all records, or in those of each key or other field.
 
     ``order`` has the rows by their event times.
@@ -62,17 +70,18 @@ def counters(
     for column in sums:
         readings = {row: column.numbers[value] for row, value in column.by_row.items() if value in column.numbers}
         for group in dict.fromkeys(series):
-            if _only_rises(readings, group, order):
+            if (rises := _rises(readings, group, order)) >= _FEWEST_RISES:
                 within = f" for each {' and '.join(field.name for field in group)}" if group else ""
-                yield (
+                text = (
                     f"{column.name} only rises{within}, as a counter does. If it is one, its sum means nothing: the "
-                    "usage is its max less the max of the window before. Move it from sum to max."
+                    "usage is its max less the max of the window before. Use max in place of sum."
                 )
+                yield Rising(text, rises >= _RISES_OF_A_COUNTER)
                 break
 
 
-def _only_rises(readings: dict[int, Decimal], group: Sequence[Column], order: Sequence[int]) -> bool:
-    """Whether readings rise within each group. A counter may be reset now and then."""
+def _rises(readings: dict[int, Decimal], group: Sequence[Column], order: Sequence[int]) -> int:
+    """How often readings rise within their groups; 0 if they also fall. A counter may be reset now and then."""
     last: dict[tuple[Value | None, ...], Decimal] = {}
     rises = 0
     falls = 0
@@ -85,8 +94,8 @@ def _only_rises(readings: dict[int, Decimal], group: Sequence[Column], order: Se
         rises += reading > before
         falls += reading < before
         if falls > 100 and 2 * falls > rises:
-            return False
-    return rises >= _FEWEST_RISES and rises >= _RISES_PER_RESET * falls
+            return 0
+    return rises if rises >= _RISES_PER_RESET * falls else 0
 
 
 def repeated_ids(

@@ -11,6 +11,7 @@ from itertools import pairwise
 from surecount.errors import SurecountError
 from surecount.feed.draft import event_time, measures
 from surecount.feed.draft.columns import NULL_WORDS, Column, Value, text_of
+from surecount.feed.draft.wishes import question
 from surecount.feed.send import formatted_numbers
 from surecount.feed.send.reading import Reading
 from surecount.feed.send.tables import COMMA_NUMBER, first_date
@@ -99,16 +100,6 @@ def date_and_clock(columns: Sequence[Column]) -> tuple[Column, Column] | None:
     return None
 
 
-def zone_beside(time: Column, columns: Sequence[Column], reading: Reading) -> Column | None:
-    """The column after a time, if it names a zone other than UTC."""
-    parts = reading.join if time.name == " ".join(reading.join) else (time.name,)
-    for before, column in pairwise(columns):
-        is_zone = before.name in parts and "".join(column.words) in ("timezone", "tz", "zeitzone")
-        if is_zone and column.counts.keys() - {"UTC", "GMT", "Z", "Etc/UTC", "0", "+00:00"}:
-            return column
-    return None
-
-
 def _numbers(column: Column) -> _Numbers | None:
     texts = [text for text in map(text_of, column.counts) if text and text not in NULL_WORDS]
     read, numbers, count = formatted_numbers.read, _Numbers(column, [], [], [], []), 0
@@ -180,7 +171,7 @@ def _point(numbers: _Numbers, numeric: list[_Numbers], reading: Reading, delimit
 def _question(numbers: _Numbers) -> SurecountError:
     name, text = shlex.quote(numbers.column.name), numbers.unclear[0]
     with_point, with_comma = (read.plain if (read := formatted_numbers.read(text, point)) else text for point in ".,")
-    return SurecountError(
+    return question(
         f"{numbers.column.name} has numbers such as {text}, and the table does not show what its decimal point is",
         f"choose --number {name} for {with_point}, or --comma-number {name} for {with_comma}",
     )

@@ -32,13 +32,6 @@ def totals(tmp_path):
     return count
 
 
-def time_remarks(tmp_path):
-    """What the draft of the last export says about its event time."""
-    return " ".join(
-        guess(sample.of_file(tmp_path / "export.csv", Reading()), Wishes(), "in").source.remarks["event_time"]
-    )
-
-
 def table(**columns):
     rows = zip(*columns.values(), strict=True)
     return "\n".join([";".join(["time", *columns]), *(";".join(["2024-03-01T08:00:00Z", *row]) for row in rows)])
@@ -55,7 +48,6 @@ def table(**columns):
         ({"amount": ["1.500", "2"], "price": ["0,25", "1"]}, "1502"),
         ({"amount": ["1.250", "2.375", "0.500"], "phases": ["1", "2,3", "3"]}, "4.125"),
         ({"amount": ["1.250", "0.500"], "price": ["2,30", "1"]}, "1.75"),
-        ({"amount": ["1", "2", "4"], "EventId": ["a", "a", "a"]}, "7"),
         ({"amount": ["1", "1", "4"], "EventId": ["a", "a", "b"]}, "5"),
     ],
 )
@@ -109,14 +101,6 @@ def test_the_options_for_times(tmp_path, content, options):
     assert str(sample.of_file(file, Reading()).reading) == options
 
 
-def test_a_zone_beside_the_time_gets_a_warning(totals, tmp_path):
-    content = "Date,Time,Time Zone,amount\n2024-01-31,23:00:00,{},1\n".format
-    assert totals(content("PST")) == {"2024-01-31T23:00:00Z": 1}
-    assert re.search("Warning: .*Time Zone has 'PST'.*--zone", time_remarks(tmp_path))
-    assert totals(content("PST"), zone="America/Los_Angeles") == {"2024-02-01T07:00:00Z": 1}
-    assert totals(content("UTC")) == {"2024-01-31T23:00:00Z": 1}
-
-
 def test_a_long_id_is_no_sum(tmp_path):
     (file := tmp_path / "export.csv").write_text(table(Betrag="123", Beleg=["4" * 28, "17", "/"]))
     assert guess(sample.of_file(file, Reading()), Wishes(), "in").aggregate.settings["sum"] == ["Betrag"]
@@ -127,10 +111,10 @@ def test_the_zone_reaches_the_window(totals):
     assert found == {"2024-01-31T23:00:00Z": 1, "2024-02-29T23:00:00Z": 10}
 
 
-def test_a_year_that_may_come_first_is_a_question_only_with_dashes(totals):
+def test_a_year_that_may_come_first_is_a_question(totals):
     with pytest.raises(SurecountError, match=r"'%d-%m-%y' or --time-format '%y-%m-%d'"):
         totals("date,amount\n17-06-09,1\n")
-    assert totals("date,amount\n17/06/09,1\n") == {"2009-06-17T00:00:00Z": 1}
+    assert totals("date,amount\n17/06/09,1\n", time_format="%d/%m/%y") == {"2009-06-17T00:00:00Z": 1}
     assert totals("date,amount\n17/06/09,1\n", time_format="%y/%m/%d") == {"2017-06-09T00:00:00Z": 1}
 
 
@@ -141,9 +125,9 @@ def test_close_days_show_that_the_year_is_last(totals, dates):
 
 
 @pytest.mark.parametrize("dates", [("17/06/09", "17/06/10"), ("17/01/01", "18/01/01"), ("17.06.09", "17.06.10")])
-def test_days_and_years_with_the_year_first_get_a_warning(totals, tmp_path, dates):
-    assert totals("date,amount\n{},1\n{},2\n".format(*dates)).total() == 3
-    assert re.search("Warning: .*the year may come first.*--time-format '%y.%m.%d'", time_remarks(tmp_path))
+def test_days_and_years_with_the_year_first_are_a_question(totals, dates):
+    with pytest.raises(SurecountError, match=r"--time-format '%y.%m.%d'"):
+        totals("date,amount\n{},1\n{},2\n".format(*dates))
 
 
 def test_a_spreadsheets_numbers_for_dates_do_not_count_as_today(totals):
@@ -170,6 +154,6 @@ def test_one_date_with_dots_has_its_day_first(totals):
 )
 def test_copies_count_and_the_draft_says_so(tmp_path, columns, said):
     (file := tmp_path / "export.csv").write_text(table(**columns))
-    source = guess(sample.of_file(file, Reading()), Wishes(counts_repeats=True), "in").source
+    source = guess(sample.of_file(file, Reading()), Wishes(accepted=("repeated_ids",)), "in").source
     assert "event_id" not in source.settings
     assert re.fullmatch(said, "".join(source.remarks.get("topics", ())))

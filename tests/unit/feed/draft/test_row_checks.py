@@ -1,6 +1,7 @@
 """A draft asks whether rows add up: they may be versions of a total, refunds, or changes of a table."""
 
 import json
+import re
 import shlex
 import tomllib
 
@@ -11,7 +12,7 @@ from surecount.feed.draft.guess import Wishes, guess
 from surecount.feed.draft.table import WARNING
 from surecount.model import config
 from tests.support.both_readers import read
-from tests.unit.feed.draft.test_sum_checks import drafted, said
+from tests.unit.feed.draft.test_sum_checks import asked, drafted, said
 
 HOURS = [f"2022-03-05T0{hour}:00:00Z" for hour in range(3)]
 
@@ -25,8 +26,9 @@ def totals(views, **more):
 
 
 @pytest.mark.parametrize("more", [{}, {"version": int}, {"avg_latency": lambda n: n % 7 + 0.5}])
-def test_a_total_that_is_written_again_as_it_grows_gets_a_warning(more):
-    remarks = drafted(totals([2, 4, 6], **more)).aggregate.remarks["sum"]
+def test_a_total_that_is_written_again_as_it_grows_is_a_question(more):
+    assert asked(totals([2, 4, 6], **more)).endswith("give --sum views")
+    remarks = drafted(totals([2, 4, 6], **more), sums=("views",)).aggregate.remarks["sum"]
     assert any(remark.startswith(f"{WARNING} 12 of 18 records repeat the key and time") for remark in remarks)
 
 
@@ -48,14 +50,6 @@ def test_versions_of_a_windows_total_are_found_although_each_has_its_own_time(st
     draft = guess(sample.of_values("the topic", values, None), Wishes(), "in")
     assert draft.source.settings["event_time"] != "kafka"
     assert "2 of 4 records repeat the key and time" in said(draft.aggregate, "sum")
-
-
-@pytest.mark.parametrize(
-    ("other", "warns"), [("Zoe\u0308 Ltd", True), ("Zo\xeb\xa0Ltd", True), ("Zo\xeb Ltd ", True), ("Zoe Ltd", False)]
-)
-def test_keys_that_look_alike_get_a_warning(other, warns):
-    records = [{"customer": customer, "amount": 5} for customer in ("Zo\xeb Ltd", other)]
-    assert ("look alike" in said(drafted(records).aggregate, "key")) == warns
 
 
 def payments(name, usual, other, amount=20):
@@ -85,12 +79,14 @@ def payments(name, usual, other, amount=20):
         ("Soll/Haben", "S", "H"),
     ],
 )
-def test_a_type_that_takes_an_amount_back_gets_a_warning_whose_hint_keeps_it_apart(name, usual, other):
+def test_a_type_that_takes_an_amount_back_is_a_question_whose_hint_keeps_it_apart(name, usual, other):
     records = payments(name, usual, other)
-    [warning] = [remark for remark in drafted(records).aggregate.remarks["sum"] if remark.startswith(WARNING)]
+    warning, answer = asked(records).splitlines()
+    assert answer.endswith("give --key customer")
+    assert drafted(records, keys=("customer",)).aggregate.remarks["key"] == [f"{WARNING} {warning}"]
     keys = shlex.split(warning.rpartition("give ")[2].removesuffix("."))[1::2]
     assert keys == ["customer", name]
-    assert WARNING not in said(drafted(records, keys=tuple(keys)).aggregate, "sum")
+    assert WARNING not in said(drafted(records, keys=tuple(keys)).aggregate, "key")
 
 
 @pytest.mark.parametrize(
@@ -103,7 +99,7 @@ def test_a_type_that_takes_an_amount_back_gets_a_warning_whose_hint_keeps_it_apa
     ],
 )
 def test_negative_refunds_and_other_types_get_no_warning(records):
-    assert WARNING not in said(drafted(records).aggregate, "sum")
+    assert WARNING not in said(drafted(records).aggregate, "key")
 
 
 def maxwell(operation, row, table="orders"):
@@ -128,5 +124,6 @@ def test_of_a_tables_changes_only_new_rows_count(envelope, tool, snapshot):
     assert pipeline.source.event_time.field == "data.created_at"
     assert tool in said(draft.source, "where")
     assert WARNING not in said(draft.source, "where")
-    mixed = drafted([envelope("insert", row), envelope("insert", row, "refunds")])
-    assert "Rows of the tables orders, refunds are added up" in said(mixed.source, "where")
+    mixed = [envelope("insert", row), envelope("insert", row, "refunds")]
+    table = re.search(r"Rows of the tables orders, refunds are added up.* --key (\S+)\.\n", asked(mixed))[1]
+    assert WARNING not in said(drafted(mixed, keys=("data.customer", table)).aggregate, "key")

@@ -6,6 +6,7 @@ import re
 
 import pytest
 
+from surecount.errors import SurecountError
 from surecount.feed.draft import sample
 from surecount.feed.draft.guess import Wishes, guess
 
@@ -14,6 +15,14 @@ def drafted(records, **wishes):
     timed = [{"time": f"2026-03-01T{n // 60:02}:{n % 60:02}:00Z", **record} for n, record in enumerate(records)]
     found = sample.of_values("the topic", [json.dumps(record).encode() for record in timed], None)
     return guess(found, Wishes(**wishes), "in")
+
+
+def asked(records, **wishes):
+    """The question of a draft."""
+    with pytest.raises(SurecountError) as refusal:
+        drafted(records, **wishes)
+    assert refusal.value.exit_code == 1
+    return str(refusal.value)
 
 
 def said(table, setting):
@@ -90,7 +99,13 @@ COUNTERS = {
 
 @pytest.mark.parametrize(("records", "within"), COUNTERS.values(), ids=COUNTERS)
 def test_a_field_that_only_rises_is_named(records, within):
-    assert f"kwh only rises{within} as a counter does" in said(drafted(records).aggregate, "sum")
+    assert f"kwh only rises{within} as a counter does" in asked(records)
+    assert asked(records).endswith("give --sum kwh")
+    assert "Warning: kwh only rises" in said(drafted(records, sums=("kwh",)).aggregate, "sum")
+
+
+def test_a_few_rising_amounts_are_only_a_warning():
+    assert "Warning: kwh only rises" in said(drafted(COUNTERS["one"][0][:8]).aggregate, "sum")
 
 
 def answers(lines, identify, tokens=lambda answer, _line: 100 + answer * 37 % 11):
@@ -117,7 +132,7 @@ REPEATS = {
 
 @pytest.mark.parametrize(("records", "remark"), REPEATS.values(), ids=REPEATS)
 def test_records_that_repeat_any_id_are_named(records, remark):
-    assert re.match(f"{remark}.*--event-id", said(drafted(records, counts_repeats=True).source, "topics"))
+    assert re.match(f"{remark}.*--event-id", said(drafted(records, accepted=("repeated_ids",)).source, "topics"))
 
 
 def test_ordinary_usage_gets_no_such_remark():
@@ -131,6 +146,8 @@ def test_ordinary_usage_gets_no_such_remark():
 
 
 def test_an_id_whose_records_differ_is_not_suggested_for_copies():
-    assert "If they are copies, give" in said(drafted(REPEATS["nested"][0], counts_repeats=True).source, "topics")
+    assert "If they are copies, give" in said(
+        drafted(REPEATS["nested"][0], accepted=("repeated_ids",)).source, "topics"
+    )
     remark = said(drafted(REPEATS["growing reports"][0]).source, "topics")
     assert "no copies: --event-id msgid would count only the first" in remark and "give" not in remark

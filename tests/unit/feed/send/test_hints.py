@@ -160,11 +160,26 @@ HINTS = {
     "the year first": ("day,amount\n22.03.01,100\n", ["--time-format '%y.%m.%d'"], 100),
     "a zone in a column": (
         "time,timezone,amount\n2022-03-31 23:00,Pacific,100\n",
-        ["--zone America/Los_Angeles"], {"2022-03-01T08:00:00Z": 100},
+        ["--time-zone America/Los_Angeles"], {"2022-04-01T00:00:00Z": 100},
+    ),
+    "an abbreviation": ("time,amount\n2022-02-28 23:00 EST,100\n", ["--time-zone America/New_York"], 100),
+    "a needless zone": (
+        "time,amount\n2022-03-01T10:00+01:00,100\n", [("leave out --time-zone", "")], 100, "", "--time-zone Asia/Tokyo",
+    ),
+    "a zone for no time": (
+        "k,amount\na,100\n", [("leave out --time-zone", "")], {MONTH_OF_SENDING: 100}, "", "--time-zone Asia/Tokyo",
+    ),
+    "an assumed zone": ("time,amount\n2022-04-01 01:00,100\n", [("give --time-zone", "--time-zone Asia/Tokyo")], 100),
+    "an assumed year": ("day,amount\n22.03.22,100\n", [("give --time-format", "--time-format %y.%m.%d")], 100),
+    "two times": ("ordered,paid,amount\n2022-02-27,2022-03-02,100\n", ["--time paid"], 100),
+    "a rounded key": (table("2022-03-03,1.2E+15,3"), ["--accept rewritten_values"], 123),
+    "an id that is too short": (
+        "day,id,amount\n2022-03-01,a,100\n2022-03-02,a,20\n",
+        [("give --event-id for", "--event-id id --event-id day")], 120, "", "--event-id id",
     ),
     "dates that end in Z": (
         "day,amount\n2022-03-01T00:00:00.000Z,100\n2022-03-31T00:00:00.000Z,20\n",
-        ["--time-format '%Y-%m-%dT%H:%M:%S.%fZ'"], {"2022-03-01T05:00:00Z": 120}, IN_NEW_YORK,
+        ["--time-zone America/New_York"], {"2022-03-01T05:00:00Z": 120}, IN_NEW_YORK,
     ),
     "the time of a change": (CHANGES, [("give it with --time", "--time after.placed")], 120, "--sum after.amount"),
     "equal rows": (table("2022-03-02,bob,20"), [("give --event-id for", "--event-id day --event-id customer")], 120),
@@ -177,7 +192,7 @@ HINTS = {
     ),
     "an id of copies that differ": (
         "day,event_id,amount\n2022-03-01,a,100\n2022-03-01,b,20\n2022-03-01,b,21\n",
-        [("If it is, give --event-id", "--event-id event_id")], 120,
+        ["--accept differing_copies"], 120,
     ),
     # `new` adds these options itself.
     "null words": (table("2022-03-03,eve,NULL"), ["--null NULL"], 120),
@@ -245,7 +260,7 @@ def test_each_option_in_each_hint_is_followed():
         if not any(text in said and option in taken for said, taken in steps)
     ] == []
     taken = {option for _, options in steps for option in options}
-    assert {option for _, option in hints} - taken == {"--sum", "--window", "--key"}  # the next test follows --key
+    assert {option for _, option in hints} - taken == {"--sum", "--window", "--key", "--no-key"}  # followed elsewhere
 
 
 @pytest.mark.parametrize(
@@ -311,10 +326,9 @@ def test_the_key_that_run_asks_for_ends_the_rejects(tmp_path, capsys):
 def test_the_zone_that_the_draft_asks_for_puts_dates_into_their_month(tmp_path):
     content = '{"day": 1646092800000, "amount": 100}\n{"day": 1648684800000, "amount": 20}\n'
     said = billed(tmp_path, content, "a.jsonl", "--window", "1 month", "--zone", "America/New_York").said
-    setting = re.search(r'add (zone = ".*?") to event_time', said)[1]
-    draft = tmp_path / "t.toml"
-    draft.write_text(draft.read_text().replace('unit = "ms"', f'unit = "ms", {setting}'))
-    assert counted(draft, tmp_path / "a.jsonl", Reading()).sums == {MARCH_IN_NEW_YORK: 120}
+    answer = re.search("--time-zone UTC or (.*)", said)[1].split()
+    outcome = billed(tmp_path, content, "a.jsonl", "--window", "1 month", "--zone", "America/New_York", *answer)
+    assert outcome.sums == {MARCH_IN_NEW_YORK: 120}
 
 
 def test_the_format_for_a_decode_function_gives_it_the_rows(tmp_path):
