@@ -1,4 +1,4 @@
-"""Measure what windows of a minute and an hour add to ``surecount run`` of a file, beside the month alone."""
+"""Measure what windows of a minute and an hour add to ``surecount run --stack`` of a file, beside the month alone."""
 
 from __future__ import annotations
 
@@ -62,7 +62,7 @@ def _with_windows(draft: str, windows: Sequence[str]) -> str:
 
 def _run(folder: Path, file: Path) -> _Run:
     began = time.monotonic()
-    done = _surecount(folder, "run", "drafted.toml", str(file), "--csv")
+    done = _surecount(folder, "run", "drafted.toml", str(file), "--csv", "--stack")
     seconds = time.monotonic() - began
     rows = [*csv.DictReader(done.stdout.splitlines())]
     counts = Counter[str]()

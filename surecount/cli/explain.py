@@ -5,12 +5,13 @@ from __future__ import annotations
 import json
 import sys
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager, nullcontext
+from contextlib import nullcontext
 from pathlib import Path
 from typing import Annotated, Any
 
 import typer
 
+from surecount._util.without_pandas import without_pandas
 from surecount._util.wording import amount, plural
 from surecount.answers.view.spans import local_time
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, print_json, progress
@@ -93,24 +94,8 @@ def _ask(file: Path, request: Request, directory: Path, flink: str | None) -> _A
     pipeline = opening.load(file, directory, flink)
     check_decode(file, pipeline)
     has_functions = pipeline.source.decode or pipeline.source.transform
-    with progress("offsets", None) as bar, nullcontext() if has_functions else _without_pandas():
+    with progress("offsets", None) as bar, nullcontext() if has_functions else without_pandas():
         return explained(pipeline, request, directory, flink, on_progress=bar)
-
-
-@contextmanager
-def _without_pandas() -> Iterator[None]:
-    """Keep Arrow from importing pandas for its first array. That takes a third as long as all other imports."""
-
-    class Hiding:
-        def find_spec(self, name: str, *_: object, **__: object) -> None:
-            if name == "pandas":
-                raise ModuleNotFoundError(name)
-
-    sys.meta_path.insert(0, hiding := Hiding())
-    try:
-        yield
-    finally:
-        sys.meta_path.remove(hiding)
 
 
 def _names(answer: _Answer, member: str) -> list[str]:

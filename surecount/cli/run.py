@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from contextlib import closing, redirect_stdout
+from contextlib import closing, nullcontext, redirect_stdout
 from dataclasses import dataclass
 from itertools import islice
 from pathlib import Path
@@ -16,9 +16,10 @@ from pydantic import TypeAdapter, ValidationError
 from rich.text import Text
 
 from surecount._util.garbage import rare_garbage_collection
+from surecount._util.without_pandas import without_pandas
 from surecount._util.wording import plural
 from surecount.answers.view import queries
-from surecount.answers.view.answers import notes_of
+from surecount.answers.view.marks import notes_of
 from surecount.answers.view.sheets import cells_of, columns_of, is_text, table_of
 from surecount.audit.books.report import Report
 from surecount.cli import schema_options as schemas
@@ -103,7 +104,8 @@ def run(
             _check_file(loaded, file, reading, key, how.encoder, how.accepted)
         results, report, rejects = count_on_stack(loaded, pipeline, given, key, reading, writing)
     else:
-        results, report, rejects = _count_here(loaded, given, how)
+        with nullcontext() if loaded.source.functions else without_pandas():
+            results, report, rejects = _count_here(loaded, given, how)
     if as_json:
         print_json({"pipeline": loaded.name, "results": results, "audit": report.to_dict()})
     else:

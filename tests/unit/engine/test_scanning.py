@@ -16,7 +16,31 @@ NOW_MS = 1_700_000_000_000
 VALUES = [
     *(b"7", b"-0", b"-0.0", b"1.50", b"1e2", b"1E400", b"1e99999999999999999999", b"9" * 19, b"9" * 40, b"9" * 5_000),
     *(b"true", b"false", b"null", b"NaN", b"01", b"[]", b"[1]", b'{"v":1}', b'{"v":1,"v":2}', b"[" * 250 + b"]" * 250),
-    *(b'"7"', b'""', b'"a:b"', rb'"\u003a"', rb'"\ud800"', rb'"\ud83d\ude00\n"', b'"\xff"', b'"\t"', b'"true"'),
+    *(b'"7"', b'""', b'"a:b"', rb'"\u003a"', rb'"\ud800"', rb'"\ud83d\ude00\n"', b'"\xff"', b'"\t"', b'"true"', b'"v"'),
+    *(
+        b"1.",
+        b"-",
+        b"1e",
+        b".5",
+        b"+1",
+        b"tru",
+        b"[1,]",
+        rb'"\x"',
+        rb'"\udc00"',
+        rb'"\ud800\u0041"',
+        rb'"\u00e9\/"',
+        b"7 ",
+    ),
+    *(
+        rb'{"\ud800":1}',
+        b'{"\xff":1}',
+        b'"\xed\xa0\x80"',
+        b"[ 1 , 2 ]",
+        b'{"a":1,}',
+        b"-Infinity",
+        b'"\x00"',
+        b"[null]",
+    ),
 ]
 WHOLE = [None, b"", b"[]", b"7", b'\xef\xbb\xbf{"v":1}', b'{"v":1} x', b' {"v" : 1 } ', rb'{"\u0076":1,"v":2}']
 TYPES = [{"type": "int"}, {"type": "float"}, {"type": "decimal", "scale": 2}, {"type": "string"}, {"type": "bool"}]
@@ -33,8 +57,7 @@ def decoded(spec, values, *, is_scanned):
     tokens = scan(spec, column, np.zeros(len(values), bool)) if is_scanned else None
     columns, rejected = Decoder(spec)(Batch(column, np.full(len(values), NOW_MS), tokens=tokens))
     [field] = columns.fields.values()
-    exact = [repr(value) if isinstance(value, float) else value for value in field.to_pylist()]
-    return dict(zip(columns.rows.tolist(), exact, strict=True)), {one.row: one for one in rejected}
+    return dict(zip(columns.rows.tolist(), field.to_pylist(), strict=True)), {one.row: one for one in rejected}
 
 
 @pytest.mark.parametrize("lenient", [False, True])
@@ -55,3 +78,15 @@ def test_usual_values_are_read_by_columns(values):
     expected = decoded(spec, records, is_scanned=False)
     with patch.object(verdicts, "verdict", side_effect=AssertionError("read alone")):
         assert decoded(spec, records, is_scanned=True) == expected
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_damaged_values_get_the_verdicts_of_the_reference(seed):
+    spec, draw = spec_of({"path": ["größe", "v", 1], "name": "v", "type": "decimal", "scale": 2}), random.Random(seed)
+    whole = '{"a":"x\\n\\u00e9é","größe":{"b":[true,null,-1.5e3],"v":[{},"1.\\u0035"]},"c":0.25}'.encode()
+    values = []
+    for _ in range(1_000):
+        at = draw.randrange(len(whole))
+        piece = draw.choice([b"", bytes([draw.choice(whole)]), bytes([draw.randrange(256)]), b',"v":[1,2]', b" "])
+        values.append(whole[:at] + piece + whole[at + draw.randrange(3) :])
+    assert decoded(spec, values, is_scanned=True) == decoded(spec, values, is_scanned=False)

@@ -183,8 +183,8 @@ def test_a_wrong_question_is_refused_before_kafka_is_asked(asked: Request, messa
 def test_arrow_works_while_pandas_is_hidden_and_finds_it_later() -> None:
     program = """
 import sys, pyarrow as pa
-from surecount.cli.explain import _without_pandas
-with _without_pandas():
+from surecount._util.without_pandas import without_pandas
+with without_pandas():
     assert pa.array(["a"]).to_pylist() == ["a"] and pa.array([1]).to_numpy()[0] == 1
 assert "pandas" not in sys.modules
 assert len(pa.table({"a": [1]}).to_pandas()) == 1
