@@ -400,7 +400,8 @@ def test_a_replay_gives_the_function_timestamps_as_ingest_does(monkeypatch):
 @pytest.mark.parametrize(("where", "filtered", "more_events"), [([], 1, 0), ([{"field": "a", "equals": "x"}], 3, 2)])
 def test_the_stack_of_tests_accepts_what_a_transform_filters(monkeypatch, where, filtered, more_events):
     def events(table):
-        return table.slice(0, 0) if table["a"][0].as_py() == "drop" else pa.concat_tables([table] * (1 + len(where)))
+        kept = table.filter(pa.array([name != "drop" for name in table["a"].to_pylist()]))
+        return pa.concat_tables([kept] * (1 + len(where)))
 
     pipeline = with_function(monkeypatch, events, where=where)
     sent = [testing.Record({"a": name}, NOW) for name in ("x", "drop", "y")]
