@@ -115,7 +115,7 @@ def test_rows_come_from_the_view_once_kafka_has_deleted_them(shop: Shop) -> None
     shop.run("view", "--rebuild", "--accept", "records_gone")
     assert "--accept view_gaps" in shop.run("close", *DAY, "--name", "rebuilt", expect=1)
     store = Store(Database(shop.pipeline.name, shop.pipeline.view), shop.pipeline.name, {})
-    store.expire("2025-11-01T01:00:00.000Z")
+    store.expire({"usage": "2025-11-01T01:00:00.000Z"})
     store.close()
     assert "because of view.keep" in shop.run("close", *DAY, "--name", "kept", "--accept", "view_gaps", expect=1)
     assert [*read_journal(shop.pipeline).periods] == ["early", "day"]

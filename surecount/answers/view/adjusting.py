@@ -60,17 +60,17 @@ class ColumnsError(Exception):
 
 
 def adjusted_in(
-    connection: Connection, tables: Tables, entry: Entry, shapes: Collection[Shape], batch: Batch, kept_for_all: str
+    connection: Connection, tables: Tables, entry: Entry, shapes: Collection[Shape], batch: Batch
 ) -> list[Change]:
     """The adjusted windows in a batch. Without any in its time, this costs one look at an index."""
-    table, kept_since = tables.adjusted, max(kept_for_all, entry.kept_since)
+    table = tables.adjusted
     newest = select(table.c[START]).where(table.c.name == entry.name).order_by(table.c[START].desc()).limit(1)
     last = connection.scalar(newest) or ""
     if not (last or batch.adjustments):
         return []
     new = {(one.key, one.start, one.end) for *_, one in batch.corrections if one.adjustment and one.shape in shapes}
     ordinary = {at for shape in shapes for at in batch.totals[shape] if at[1] <= last}
-    changes = [Change(at, digest_of(at)) for at in new | ordinary if at[2] > kept_since]
+    changes = [Change(at, digest_of(at)) for at in new | ordinary if at[2] > entry.kept_since]
     wanted = [(entry.name, one.at[1], one.digest) for one in changes]
     for index, content in RowSet(connection, table).find(_STATE, wanted, ["content"]):
         changes[index].content = content

@@ -37,10 +37,9 @@ class Staged:
     staging: str
     summed: bool
 
-    def add(self, kept_for_all: str, stamp: str) -> None:
+    def add(self, stamp: str) -> None:
         """Add the rows of the windows that are kept, with ``stamp`` as the time of their change."""
-        entry: Entry = self.table.info["entry"]
-        kept_since = max(kept_for_all, entry.kept_since)
+        kept_since: str = self.table.info["entry"].kept_since
         conflict = merging(self.table, self.names, in_postgres=bool(self.staging)) if self.summed else ""
         if self.staging:
             # In the order of the index, so that each of its pages is read once.

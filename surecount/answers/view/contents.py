@@ -11,7 +11,7 @@ from pathlib import Path
 from sqlalchemy import Connection, Table, func, select
 
 from surecount.answers.view.database import Database
-from surecount.answers.view.layout import read_entries
+from surecount.answers.view.layout import read_entries, read_kept
 from surecount.answers.view.migrations import readable
 from surecount.answers.view.places import located, stores_of
 from surecount.answers.view.positions import read_missing, read_positions
@@ -50,7 +50,7 @@ def read_contents(pipeline: str, store: str, setting: config.Store, scope: Scope
                 Missing((one.topic, one.partition), one.first_offset, one.last_offset, one.reason, one.is_before_start)
                 for one in read_missing(connection, tables)
             ],
-            kept_since=connection.scalar(select(tables.about.c.kept_since)) or "",
+            kept_since=read_kept(connection, tables),
             rows=_rows(connection, tables, scope),
             books={
                 ((row.topic, row.partition), row.name): row.records

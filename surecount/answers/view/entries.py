@@ -49,7 +49,7 @@ class Entry:
     - ``running``: None until the aggregate has running totals.
     - ``updated_at``: the column with the time of a row's last change.
     - ``exact``: for the column of each amount, the one that has all its digits in SQLite.
-    - ``kept_since``: its windows that ended by this time are deleted. ``_view`` has such a time for all aggregates.
+    - ``kept_since``: its windows that ended by this time are deleted. It is empty until one is.
     """
 
     name: str

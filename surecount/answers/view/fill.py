@@ -11,7 +11,6 @@ import threading
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, closing, suppress
 from dataclasses import replace
-from datetime import datetime, timedelta
 from functools import partial
 from typing import Self
 
@@ -32,7 +31,6 @@ from surecount.answers.view.records import BEFORE_START, DELETED, Batch, Missing
 from surecount.answers.view.running_reader import RunningReader
 from surecount.answers.view.store import FencedError, Store, drop_spare
 from surecount.answers.view.switch_trial import check_switch
-from surecount.answers.view.tables import moment_of
 from surecount.answers.view.waiting_results import WaitingResults
 from surecount.cluster.breaker import Breaker
 from surecount.cluster.kafka import topics
@@ -53,6 +51,7 @@ from surecount.history.journal.log import Journal
 from surecount.history.journal.reading import DamagedError, read_journal
 from surecount.history.log import KafkaLog
 from surecount.history.outputs.measures import parts_of
+from surecount.history.outputs.values import ms_of
 from surecount.model.config import Pipeline
 from surecount.model.config.generations import REBUILD
 from surecount.model.headers import PREFIX
@@ -344,14 +343,15 @@ class Session:
 
     def _expire(self) -> None:
         """Delete old windows, once a minute, or at once if there are more."""
-        keep_ms = self._pipeline.view.keep
+        usual_ms = self._pipeline.view.keep
+        keep_ms = {shape.aggregate: usual_ms for shape in self.store.entries if usual_ms}
+        keep_ms |= {aggregate.name: aggregate.keep for aggregate in self._pipeline.aggregate if aggregate.keep}
         closed = max((one.closed_until or "" for one in self.positions.values()), default="")
-        if keep_ms is None or not closed or clock.monotonic() - self._expired_s < _EXPIRE_EVERY_S:
+        if not keep_ms or not closed or clock.monotonic() - self._expired_s < _EXPIRE_EVERY_S:
             return
         # A drained job closes windows that end in the future.
-        newest = min(closed, format_ms(self.store.clock_ms()))
-        before = moment_of(datetime.fromisoformat(newest) - timedelta(milliseconds=keep_ms))
-        if not self.store.expire(before):
+        newest_ms = min(ms_of(closed), self.store.clock_ms())
+        if not self.store.expire({name: format_ms(newest_ms - ms) for name, ms in keep_ms.items()}):
             self._expired_s = clock.monotonic()
 
 

@@ -8,7 +8,7 @@ from dataclasses import replace
 from types import NoneType
 from typing import NamedTuple
 
-from sqlalchemy import Connection, Table, func, insert, inspect, select, update
+from sqlalchemy import ColumnElement, Connection, Table, exists, func, insert, inspect, select, update
 from sqlalchemy.schema import CreateSchema
 
 from surecount.answers.view import migrations
@@ -16,7 +16,7 @@ from surecount.answers.view.bulk import add_column, execute, identity, index_cha
 from surecount.answers.view.entries import home_of, shape_of
 from surecount.answers.view.handover import Handover, TableSet
 from surecount.answers.view.records import Shape, Wanted
-from surecount.answers.view.tables import POSTGRES, START, Entry, Namespace, Tables, new_entry
+from surecount.answers.view.tables import END, POSTGRES, START, Entry, Namespace, Tables, new_entry
 from surecount.errors import SurecountError
 from surecount.model.spec import Aggregate
 
@@ -95,6 +95,12 @@ def read_entries(connection: Connection, tables: Tables) -> dict[Shape, Entry]:
     return {entry.shape: entry for entry in migrations.stored_entries(connection, tables)}
 
 
+def read_kept(connection: Connection, tables: Tables) -> dict[str, str]:
+    """The time by which the deleted windows have ended, for each aggregate that has lost some to ``keep``."""
+    entries = sorted(read_entries(connection, tables).values(), key=lambda entry: entry.kept_since)
+    return {entry.shape.aggregate: entry.kept_since for entry in entries if entry.kept_since}
+
+
 def grow(
     connection: Connection, tables: Tables, wanted: Mapping[Shape, Iterable[Wanted]], present: Collection[Shape] = ()
 ) -> dict[Shape, Entry]:
@@ -145,12 +151,25 @@ def note_types(connection: Connection, tables: Tables, aggregates: Iterable[Aggr
 
 
 def note_kept(connection: Connection, tables: Tables, times: Mapping[str, str]) -> dict[Shape, Entry]:
-    """Note up to when the windows of some aggregates are deleted, by their name. Returns all entries."""
+    """Note that the windows of some aggregates are deleted up to a time, by their name. Returns all entries.
+
+    An aggregate without such a window keeps its earlier time, so no answer reports a loss where there is none.
+    """
     entries = _locked_entries(connection, tables)
     for shape, old in entries.items():
-        entries[shape] = replace(old, kept_since=max(old.kept_since, times.get(shape.aggregate, "")))
-        _change(connection, tables, old, entries[shape])
+        if (before := times.get(shape.aggregate, "")) > old.kept_since:
+            ended = ended_by(tables.all_keys(old), before)
+            if connection.scalar(select(exists().where(ended))):
+                entries[shape] = replace(old, kept_since=before)
+                _change(connection, tables, old, entries[shape])
+    of_all = min((entry.kept_since for entry in entries.values()), default="")
+    connection.execute(update(tables.about).values(kept_since=of_all or None))
     return entries
+
+
+def ended_by(table: Table, time: str) -> ColumnElement[bool]:
+    """Whether the window of a row has ended by a time. It starts before that, so the index on the start helps."""
+    return (table.c[START] < time) & (table.c[END] <= time)
 
 
 def _locked_entries(connection: Connection, tables: Tables) -> dict[Shape, Entry]:

@@ -17,6 +17,7 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from typing import Any
 
 from sqlalchemy import Column, ColumnElement, Connection, Table, cast, false, null, select, update
@@ -68,7 +69,10 @@ def stored_entries(connection: Connection, tables: Tables) -> list[Entry]:
     entries = []
     for name, content in connection.execute(select(*tables.entries.c["name", "content"])):
         entry = Entry.of_json(name, _ADDED_TO_ENTRIES | json.loads(content))
-        entries.append(entry if entry.updated_at else entry.with_own_columns())
+        if not entry.updated_at:
+            kept_since = connection.scalar(select(tables.about.c.kept_since))
+            entry = replace(entry.with_own_columns(), kept_since=kept_since or "")
+        entries.append(entry)
     return entries
 
 

@@ -5,7 +5,7 @@ Each row is a record of the corrections topic, with its ``partition``, its ``off
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
 from surecount.answers.view.period_source import Source
@@ -57,9 +57,10 @@ def has_read(source: Source, topic: str, topic_id: str | None) -> bool:
     return ids == {topic_id or None}
 
 
-def has_deleted_ones(source: Source, begin: int, since: later.Since) -> bool:
+def has_deleted_ones(source: Source, begin: int, since: later.Since, aggregates: Iterable[str] | None = None) -> bool:
     """Whether a database has all corrections that Kafka has deleted, of the windows from ``begin`` on."""
-    return source.kept_since <= begin and all(
+    is_kept = all(source.kept_since.get(name, 0) <= begin for name in aggregates or source.kept_since)
+    return is_kept and all(
         at in source.positions
         and source.positions[at].next_offset >= high
         and not any(gap.is_of(at) and gap.first_offset < high and gap.last_offset >= low for gap in source.missing)

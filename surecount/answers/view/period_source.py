@@ -11,7 +11,7 @@ from sqlalchemy import ColumnElement, Connection, RowMapping, Table, and_, false
 
 from surecount.answers.view.database import Database
 from surecount.answers.view.entries import home_of, shape_of
-from surecount.answers.view.layout import read_entries
+from surecount.answers.view.layout import read_entries, read_kept
 from surecount.answers.view.migrations import readable
 from surecount.answers.view.open_windows import with_open
 from surecount.answers.view.positions import Position, read_missing, read_positions
@@ -33,11 +33,14 @@ _STREAMED = {"yield_per": 5_000}
 
 @dataclass(frozen=True)
 class Source:
-    """A database during one transaction. Windows that ended by ``kept_since``, in ms since 1970, are deleted."""
+    """A database during one transaction.
+
+    ``kept_since`` has, for each aggregate with deleted windows, the time by which they ended, in ms since 1970.
+    """
 
     positions: Mapping[TopicPartition, Position]
     missing: list[Missing]
-    kept_since: int
+    kept_since: Mapping[str, int]
     _connection: Connection
     _tables: Tables
 
@@ -102,9 +105,9 @@ def opened(pipeline: str, setting: config.Store) -> Iterator[Source]:
     database = Database(pipeline, setting, read_only=True, timeout_s=_LONGEST_S)
     with closing(database), database.snapshot() as connection:
         tables = readable(connection, Tables(Namespace.of(pipeline, in_postgres=database.is_postgres)))
-        kept_since = connection.scalar(select(tables.about.c.kept_since))
+        kept_since = {name: ms_of(time) for name, time in read_kept(connection, tables).items()}
         positions, missing = read_positions(connection, tables), read_missing(connection, tables)
-        yield Source(positions, missing, ms_of(kept_since) if kept_since else 0, connection, tables)
+        yield Source(positions, missing, kept_since, connection, tables)
 
 
 def _identity(aggregate: Aggregate, entry: Entry, stored: RowMapping) -> dict[str, Any]:

@@ -244,16 +244,16 @@ class Store:
             homes = self._homes(batch)
             staged = list(self._stage(homes))
             self._advance(was, now)
-            kept_since = self._check_id(is_alone=bool(homes))
+            self._check_id(is_alone=bool(homes))
             self._check_entries(batch)  # now they cannot change until the commit
             stamp = take_stamp(self._connection, self.tables) if homes else ""
             adjusted = [
                 (entry, changes)
                 for entry, own in homes
-                if (changes := adjusted_in(self._connection, self.tables, entry, own.totals, own, kept_since))
+                if (changes := adjusted_in(self._connection, self.tables, entry, own.totals, own))
             ]
             for rows in staged:
-                rows.add(kept_since, stamp)
+                rows.add(stamp)
             for entry, changes in adjusted:
                 kept_ms = self._sets_kept_ms(entry.shape.aggregate)
                 Adjusting(self._connection, self.tables, entry, kept_ms, reread, stamp).apply(changes)
@@ -309,15 +309,15 @@ class Store:
     def _write_running(self, totals: Sequence[tuple[TopicPartition, int, RunningTotal]], now: Positions) -> None:
         connection, table = self._connection, self.tables.running_positions
         with self._database.begin(connection):
-            kept_since = self._check_id(is_alone=True)
+            self._check_id(is_alone=True)
             self._notice_growth()
             # The results of earlier windows may be gone, and would never take the place of their running totals.
             lost_until = format_ms(connection.scalar(select(func.max(self.tables.missing.c.ended_by))) or 0)
-            stored, since = read_running_positions(connection, self.tables), max(kept_since, lost_until)
+            stored = read_running_positions(connection, self.tables)
             rows: dict[Shape, dict[At, tuple[Total, str]]] = {}
             # With more partitions than before, a key has totals in two.
             for at, offset, (window, total, as_of) in sorted(totals, key=lambda one: one[2].as_of):
-                if window.end > since and (at not in stored or offset >= stored[at].next_offset):
+                if window.end > lost_until and (at not in stored or offset >= stored[at].next_offset):
                     rows.setdefault(window.shape, {})[window.key, window.start, window.end] = total, as_of
             stamp = take_stamp(connection, self.tables) if rows else ""
             for shape, running in rows.items():
@@ -333,28 +333,23 @@ class Store:
             RowSet(connection, table).put(["topic", "partition", "next_offset", "topic_id", "complete_ms"], moved)
             delete_orphans(connection, self.tables, self.entries.values())
 
-    def expire(self, of_all: str, by_aggregate: Mapping[str, str] | None = None) -> bool:
-        """Delete old windows, some thousand at once. Returns whether there may be more.
+    def expire(self, times: Mapping[str, str]) -> bool:
+        """Delete the windows that ended by the time of their aggregate, some thousand at once.
 
-        These are the windows that ended by the time ``of_all``, which may be empty, or by the time of their aggregate.
-        Their later corrections are left out, too.
+        Their later corrections are left out, too. Returns whether there may be more.
         """
-        about = self.tables.about
         with self._database.begin(self._connection):
             # This waits for writers that have read the old times, so nobody adds older windows afterwards.
-            kept_since = self._check_id(is_alone=True)
-            if of_all > kept_since:
-                self._connection.execute(update(about).values(kept_since=of_all))
-            entries = layout.note_kept(self._connection, self.tables, by_aggregate or {})
+            self._check_id(is_alone=True)
+            entries = layout.note_kept(self._connection, self.tables, times)
         self.entries = entries
         row: ColumnClause[Any] = literal_column("ctid" if self._database.is_postgres else "rowid")
         more = False
         for entry in entries.values():
-            if not (before := max(of_all, kept_since, entry.kept_since)):
+            if not entry.kept_since:
                 continue
             for table in (*self.tables.of(entry), self.tables.adjusted):
-                # A window starts before it ends, so the index on the start helps.
-                old = select(row).select_from(table).where(table.c[START] < before, table.c[END] <= before)
+                old = select(row).select_from(table).where(layout.ended_by(table, entry.kept_since))
                 if table is self.tables.adjusted:
                     old = old.where(table.c.name == entry.name)
                 with self._database.begin(self._connection):
@@ -405,14 +400,11 @@ class Store:
             if self._connection.execute(statement, values, execution_options={"preserve_rowcount": True}).rowcount != 1:
                 raise FencedError(f"another view has written {named(topic_partition)} to {self._database}")
 
-    def _check_id(self, *, is_alone: bool) -> str:
-        """Return the time before which windows are deleted. If ``is_alone``, other views wait until the commit."""
-        about = self.tables.about
-        locked = select(*about.c["id", "kept_since"]).with_for_update(read=not is_alone)
-        found = self._connection.execute(locked).first()
-        if found is None or found.id != self.id:
+    def _check_id(self, *, is_alone: bool) -> None:
+        """Raise FencedError if the tables were replaced. If ``is_alone``, other views wait until the commit."""
+        locked = select(self.tables.about.c.id).with_for_update(read=not is_alone)
+        if self._connection.scalar(locked) != self.id:
             raise FencedError(f"the view's tables in {self._database} were replaced")
-        return found.kept_since or ""
 
     def _check_entries(self, batch: Batch) -> None:
         """Notice new columns. A batch that lacks their measures makes them NULL in its rows, so it must know them."""

@@ -124,7 +124,7 @@ class Tables:
             Column("id", Text, primary_key=True, comment="identifies the view; consumer groups are named after it"),
             Column("pipeline", Text, nullable=False, comment="the pipeline whose results are here"),
             Column("version", Integer, nullable=False, comment="version of this layout"),
-            Column("kept_since", Moment, comment="windows that ended before this time are deleted"),
+            Column("kept_since", Moment, comment="the earliest kept_since of the aggregates in _tables"),
             Column("updated_at", Moment, comment="the time of the last change of a row of an aggregate"),
             comment="The view itself, in one row",
         )

@@ -90,8 +90,10 @@ def _problem(pipeline: Pipeline, period: Period, cut: Cut, source: Source) -> st
     for (topic, _), position in source.positions.items():
         if topic in cut.outputs and position.topic_id != cut.topic_ids.get(topic):
             return f"has read an earlier topic {topic}"
-    if source.kept_since > period.begin:
-        return f"has deleted the windows until {shown(source.kept_since, period.zone)}, because of view.keep"
+    for aggregate in period.aggregates:
+        if (kept_since := source.kept_since.get(aggregate.name, 0)) > period.begin:
+            until = shown(kept_since, period.zone)
+            return f"has deleted the windows of {aggregate.name} until {until}, because of view.keep or its own keep"
     if _is_behind(pipeline, period, cut, source):
         return f"is behind in {', '.join(map(named, _behind(cut, source)))}"
     return None

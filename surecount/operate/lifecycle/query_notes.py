@@ -99,12 +99,14 @@ def about_key(answers: Answers, query: Query, written: str, *, in_python: bool =
         return  # it may just not have reached the number
     ever = replace(query, since=None, until=None, fields=(), span=None, order=None, descending=False, limit=1)
     with suppress(SurecountError):  # all windows may take too long to search
-        if first := answers.ask(ever).rows:
-            yield f"{written} has no window in this time; its first one starts at {first[0]['start']}"
+        answer = answers.ask(ever)
+        kept = "kept " if answer.as_of.kept_since else ""
+        if first := answer.rows:
+            yield f"{written} has no {kept}window in this time; its first one starts at {first[0]['start']}"
         else:
             groups = " ".join(f"--group-by {name}" for name in query.key)
             listing = f"`group_by={[*query.key]}` without key" if in_python else f"`{groups}` without --key"
-            yield f"no window of {query.aggregate.name} has the key {written}; {listing} lists the keys"
+            yield f"no {kept}window of {query.aggregate.name} has the key {written}; {listing} lists the keys"
 
 
 def current(answer: Answer, *, are_jobs_known: bool = True, zone: str = "UTC") -> str:

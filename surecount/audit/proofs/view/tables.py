@@ -61,7 +61,7 @@ class Contents:
     """What a database has at one moment.
 
     - ``positions``: the next offset of each partition.
-    - ``kept_since``: windows that ended by this time are deleted.
+    - ``kept_since``: by aggregate, the time by which its deleted windows have ended.
     - ``rows``: all rows of all aggregates, to be read once.
     - ``books``: the rows of ``_books``; None if they are not to be compared. ``adjusted``: more of their columns.
     - ``unshown``: by aggregate, the records in ``_books`` less those in windows, because of adjustments.
@@ -72,7 +72,7 @@ class Contents:
     database: str
     positions: Mapping[TopicPartition, int]
     missing: Sequence[Missing]
-    kept_since: str
+    kept_since: Mapping[str, str]
     rows: Iterable[tuple[RowKey, Numbers]]
     books: Books | None = None
     adjusted: Adjusted = field(default_factory=dict)
@@ -159,12 +159,14 @@ class TableAudit:
             return str(row_key[-2]) <= since
 
         def is_wanted(row_key: RowKey) -> bool:
-            return first <= str(row_key[-2]) < after and str(row_key[-1]) > contents.kept_since
+            is_kept = str(row_key[-1]) > contents.kept_since.get(str(row_key[1]), "")
+            return is_kept and first <= str(row_key[-2]) < after
 
         if since:
             rows.old = is_old
         with opened() as contents:
-            reading = _Reading(contents, max(since, contents.kept_since), starts, counts=Counter(contents.unshown))
+            whole_since = max([since, *contents.kept_since.values()])
+            reading = _Reading(contents, whole_since, starts, counts=Counter(contents.unshown))
             for row_key, numbers in contents.rows:
                 if row_key[0] == ALL_KEYS:
                     reading.counts[str(row_key[1])] += int(numbers["count"] or 0)
@@ -203,9 +205,12 @@ class TableAudit:
         differences = list(against_topics(contents.store, *ordinary, cut))
         differences += against_adjustments(contents.store, contents.adjusted, reading.adjusted, cut)
         is_renamed = not contents.positions.keys() <= starts.keys()
-        if cut & reading.starts.keys() and not (contents.kept_since or is_renamed):
-            counted = {at: records for at, records in contents.books.items() if at[0][0] != rejects}
-            differences += against_windows(contents.store, counted, reading.counts)
+        if cut & reading.starts.keys() and not is_renamed:
+            # The books also have the records of deleted windows.
+            expiring = contents.kept_since.keys()
+            booked = {at: n for at, n in contents.books.items() if at[0][0] != rejects and at[1] not in expiring}
+            counts = Counter({name: n for name, n in reading.counts.items() if name not in expiring})
+            differences += against_windows(contents.store, booked, counts)
         return differences
 
     def _kept(self) -> tuple[dict[TopicPartition, int], str]:

@@ -188,7 +188,7 @@ def test_deleted_windows_lose_their_adjustments_and_get_no_more(view: dict[str, 
     topics.write(topics.recount([], [new]))
     with closing(topics.store(pipeline)) as store:
         topics.read(store)
-        store.expire(stamp(new.start))
+        store.expire({"per_customer": stamp(new.start)})
         topics.write(topics.recount([old], [old, old]))
         topics.read(store)
         with store._database.begin(store._connection):

@@ -39,7 +39,7 @@ def test_a_refused_batch_leaves_nothing(store: Store) -> None:
 def test_old_windows_stay_deleted(store: Store) -> None:
     first = batch_of(*(record(minute=minute) for minute in range(4)))
     store.write(first, {}, ends(first))
-    assert not store.expire("2026-01-31T23:02:00.000Z")
+    assert not store.expire({"per_customer": "2026-01-31T23:02:00.000Z"})
     assert [row["window_start"][14:16] for row in rows(store)] == ["02", "03"]
     late = batch_of(record(minute=1, late=True), record(minute=2, late=True), topic_partition=CORRECTIONS)
     store.write(late, {}, ends(late))
@@ -79,7 +79,7 @@ def test_names_that_databases_reserve(store: Store, aggregate: str) -> None:
     sums = dict.fromkeys(("ctid", "xmin", "tableoid"), 1)
     batch = batch_of(*(record(minute=at, aggregate=aggregate, key={"rowid": 1}, sum=sums) for at in range(2)))
     store.write(batch, {}, ends(batch))
-    store.expire("2026-01-31T23:01:00.000Z")
+    store.expire({aggregate: "2026-01-31T23:01:00.000Z"})
     assert [row["window_start"][14:16] for row in rows(store, Shape(aggregate, (("rowid", int),)))] == ["01"]
 
 

@@ -161,6 +161,6 @@ def test_calendar_windows_are_answered_kept_and_remembered(
         assert [row["count"] for row in ask(asked, group_by=[unit], former=answers.former)] == spans
         answer = answers.ask(parse(asked, "per_customer", since=f"{bounds[0]}T12:00", former=answers.former))
         assert answer.covers.since == answer.rows[0]["start"] == stamp(times[1]) and answer.zone == "Europe/Berlin"
-    store.expire(stamp(times[2] - timedelta(milliseconds=1)))
+    store.expire({"per_customer": stamp(times[2] - timedelta(milliseconds=1))})
     store.close()
     assert [row["start"] for row in ask(pipeline)] == [*map(stamp, times[1:-1])]

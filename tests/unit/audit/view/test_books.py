@@ -25,5 +25,5 @@ def test_results_and_corrections_add_up_to_the_windows():
 
 
 def test_offsets_that_the_view_never_had_do_not_excuse_its_books():
-    contents = Contents("primary", "", {RESULTS: 50}, [Missing(RESULTS, 0, 9, "deleted", True)], "", [])
+    contents = Contents("primary", "", {RESULTS: 50}, [Missing(RESULTS, 0, 9, "deleted", True)], {}, [])
     assert [contents.has_read_before(RESULTS, offset) for offset in (0, 10, 11)] == [False, False, True]
