@@ -6,13 +6,15 @@ is later than the one before, also if the database's clock goes back. So stamps 
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Any
 
-from sqlalchemy import Connection, Select, Table, select, update
+from sqlalchemy import ColumnElement, Connection, Select, Table, literal, select, true, update
+from sqlalchemy.dialects import postgresql, sqlite
 
 from surecount.answers.view.database import read_clock
 from surecount.answers.view.shown import exact_values
-from surecount.answers.view.tables import Entry, Tables
+from surecount.answers.view.tables import COUNT, END, LATE, POSTGRES, START, Entry, Moment, Tables
 from surecount.history.outputs.values import format_ms, ms_of
 
 
@@ -30,6 +32,18 @@ def read_mark(connection: Connection, tables: Tables) -> str:
     """
     last = connection.scalar(select(tables.about.c.updated_at))
     return format_ms(ms_of(last) + 1 if last else 0)
+
+
+def add_emptied_rows(
+    connection: Connection, target: Table, source: Table, conditions: Sequence[ColumnElement[bool]], stamp: str
+) -> None:
+    """Give ``target`` an emptied row for the key and window of some rows of ``source``, unless it has a row for it."""
+    entry: Entry = target.info["entry"]
+    names = [name for name in (*entry.key, START, END) if name in target.c]
+    # SQLite needs a WHERE before ON CONFLICT, also if it has no condition.
+    rows = select(*source.c[*names], literal(0), literal(0), literal(stamp, Moment())).where(true(), *conditions)
+    insert = postgresql.insert(target) if connection.dialect.name == POSTGRES else sqlite.insert(target)
+    connection.execute(insert.from_select([*names, COUNT, LATE, entry.updated_at], rows).on_conflict_do_nothing())
 
 
 def changed_rows(table: Table, mark: str) -> Select[Any]:

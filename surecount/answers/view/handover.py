@@ -16,7 +16,7 @@ from uuid import uuid4
 import psycopg
 from sqlalchemy import Connection
 
-from surecount.answers.view import rights
+from surecount.answers.view import replicas, rights
 from surecount.answers.view.bulk import execute, quoted
 from surecount.answers.view.entries import Entry, home_of
 from surecount.answers.view.records import Shape
@@ -72,6 +72,7 @@ class Handover:
         self._connection, self._present = connection, present
         self._rights = rights.of_tables(connection, present.schema, present.names)
         self._by_default = rights.by_default(connection, present.schema)
+        self._published = replicas.published(connection, present.schema, present.names)
 
     def retire(self, schema: str) -> None:
         """Move the present tables to a new schema, and out of their publications. They keep their other rights."""
@@ -97,9 +98,41 @@ class Handover:
         for name, table in sorted(sealed.items()):
             wanted = self._rights.get(name) or self._for_new_table(table, is_own=name not in new.of_aggregates)
             self._give_owner(new.schema, name, table, wanted)
-            self._give_row_security(new.schema, name, table, wanted)
             self._give_publications(new.schema, name, table, wanted)
+            self._publish_again(new.schema, name)  # before row security, which may hide rows even from the owner
+            self._give_row_security(new.schema, name, table, wanted)
             self._give_grants(new.schema, name, wanted)
+
+    def check_subscribers(self, new: TableSet) -> None:
+        """Refuse tables and columns that a publication would add. A subscriber that lacks one stops for all tables."""
+        tables = rights.of_tables(self._connection, new.schema, new.names)
+        for name, publications in sorted(self._published.items()):
+            listed = {publication.name for publication in self._rights[name].publications}
+            for publication in sorted({one.name for one in publications} - listed):
+                # It is for the whole schema.
+                for table in sorted(new.of_aggregates - self._rights.keys()):
+                    raise RightsError(
+                        f"the publication {publication} would get {self._named(table)}, which its subscribers lack",
+                        "let it list its tables, and add that one after the switch",
+                    )
+            added = set(tables[name].columns) - set(self._rights[name].columns) if name in tables else set()
+            for publication in sorted(one.name for one in publications if added and not one.has_column_list):
+                raise RightsError(
+                    f"the subscribers of {publication} lack the new column {min(added)} of {self._named(name)}",
+                    "take the table out of that publication, and let them copy it again after the switch",
+                )
+
+    def _publish_again(self, schema: str, name: str) -> None:
+        """Send subscribers a TRUNCATE and all new rows. They would otherwise keep those of the old table."""
+        for publication in self._published.get(name, ()):
+            if not publication.has_truncates:
+                raise RightsError(
+                    f"the subscribers of {publication.name} would keep the old rows of {self._named(name)}",
+                    f"run: ALTER PUBLICATION {quoted(publication.name)} "
+                    "SET (publish = 'insert, update, delete, truncate')",
+                )
+        if name in self._published:
+            replicas.write_again(self._connection, schema, name)
 
     def _for_new_table(self, sealed: TableRights, *, is_own: bool) -> TableRights:
         """The rights on a table that has no predecessor.

@@ -11,7 +11,7 @@ from typing import NamedTuple
 from sqlalchemy import ColumnElement, Connection, Table, exists, func, insert, inspect, select, update
 from sqlalchemy.schema import CreateSchema
 
-from surecount.answers.view import migrations
+from surecount.answers.view import dependents, migrations
 from surecount.answers.view.bulk import add_column, execute, identity, index_changes, quoted
 from surecount.answers.view.entries import home_of, shape_of
 from surecount.answers.view.handover import Handover, TableSet
@@ -290,18 +290,25 @@ def drop_tables(connection: Connection, tables: Tables) -> None:
 def replace_main(connection: Connection, spare: Tables, main: Namespace, aside: Namespace | None = None) -> None:
     """Replace the main tables with the spare ones, which get their rights. Raises RightsError if they cannot.
 
-    The former ones are put ``aside``, or else dropped.
+    It does so, too, if an SQL view in SQLite would fail. The former ones are put ``aside``, or else dropped.
     """
     if aside is not None:
         drop(connection, Tables(aside))
     if main.schema is not None:
         _replace_in_schema(connection, spare, Tables(main), aside.schema if aside else None)
         return
-    if aside is None:
-        drop(connection, Tables(main))
-    else:
-        _rename(connection, Tables(main), aside)
-    _rename(connection, spare, main)
+    with dependents.keeping_sql_views(connection):
+        if aside is None:
+            drop(connection, Tables(main))
+        else:
+            _rename(connection, Tables(main), aside)
+        _rename(connection, spare, main)
+
+
+def check_triggers(connection: Connection, tables: Tables) -> None:
+    """Raise RightsError if somebody has put a trigger on one of a view's tables."""
+    if exist(connection, tables):
+        dependents.check_triggers(connection, tables.namespace.schema, _names(connection, tables))
 
 
 def table_set(connection: Connection, tables: Tables) -> TableSet:

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from sqlalchemy import Connection, delete, func, select, update
+from sqlalchemy import Connection, delete, exists, func, select, update
 
+from surecount.answers.view.changes import add_emptied_rows, take_stamp
+from surecount.answers.view.layout import ended_by
 from surecount.answers.view.records import format_ms
-from surecount.answers.view.tables import END, START, Entry, Tables
+from surecount.answers.view.tables import Entry, Tables
 
 _RESULTS_MS = 600_000
 """After a result, those of all windows that end with it or earlier are committed within this time."""
@@ -24,7 +26,11 @@ def delete_orphans(connection: Connection, tables: Tables, entries: Iterable[Ent
     for entry in entries:
         if entry.running and noted:
             table = tables.running(entry)
-            connection.execute(delete(table).where(table.c[START] < noted, table.c[END] <= noted))
+            orphans = ended_by(table, noted)
+            if connection.scalar(select(exists().where(orphans))):
+                # So a reader of changes learns that these totals are gone, as it does by a result.
+                add_emptied_rows(connection, tables.windows(entry), table, [orphans], take_stamp(connection, tables))
+                connection.execute(delete(table).where(orphans))
     # A drained job closes windows that end in the future.
     connection.execute(
         update(marks).values(closed_until=min(closed_until, format_ms(complete_ms)), noted_ms=complete_ms)

@@ -56,14 +56,16 @@ from surecount.answers.view.records import (
 )
 from surecount.answers.view.row_sets import RowSet
 from surecount.answers.view.stored_totals import At
+from surecount.answers.view.succession import continue_changes
 from surecount.answers.view.tables import COUNT, END, LATE, LATE_BY, START, Entry, Namespace, Tables
 from surecount.cluster.kafka.partition import TopicPartition, named
 from surecount.errors import SurecountError
 from surecount.history.journal.generations import OtherGenerationError
 from surecount.model.spec import Aggregate
 
-_REPLACE_S = 600
-_MIGRATE_S = 6 * 3_600
+_INDEX_S = 600
+_ALL_ROWS_S = 6 * 3_600
+"""The limit of a transaction that may write all rows: a migration or a switch."""
 _ASK_S = 10
 """The limit for reading positions or the clock. While a view waits, its consumer group cannot rebalance."""
 _EXPIRED_AT_ONCE = 20_000
@@ -121,7 +123,7 @@ class Store:
                 is_current = not layout.exist(self._connection, self.tables) or migrations.is_current(
                     self._connection, self.tables
                 )
-            with self._transaction(None if is_current else _MIGRATE_S):
+            with self._transaction(None if is_current else _ALL_ROWS_S):
                 self.id = layout.prepare(self._connection, self.tables, pipeline, generation)
                 self.entries = layout.read_entries(self._connection, self.tables)
                 self._seal()
@@ -168,13 +170,21 @@ class Store:
         """
         connection, main = self._connection, self._tables()
         check_replaceable(self._pipeline, self._database)  # a user's own view would stay with the old tables
-        with self._database.begin(connection, _REPLACE_S):
+        with self._transaction(_ALL_ROWS_S):
+            self._lock_writing(main, is_shared=False)
             self._stop_other_writers()
             self._check_id(is_alone=True)
             if (former := self._main_generation()) < self._generation:
+                continue_changes(connection, self.tables, main)
                 layout.replace_main(connection, self.tables, main.namespace, self._tables(aside=former).namespace)
             else:
                 layout.drop(connection, self.tables)
+
+    def _lock_writing(self, tables: Tables, *, is_shared: bool = True) -> None:
+        """Take the lock by which writers wait for a switch, while readers go on. A writer takes it before any other."""
+        if (schema := tables.namespace.schema) is not None:
+            lock = func.pg_advisory_xact_lock_shared if is_shared else func.pg_advisory_xact_lock
+            self._connection.execute(select(lock(func.hashtext(schema), literal_column("1"))))
 
     def _stop_other_writers(self) -> None:
         """Lock these tables in the order in which another view uses them, since PostgreSQL locks them to move them."""
@@ -240,6 +250,7 @@ class Store:
 
     def _write(self, batch: Batch, was: Positions, now: Positions, reread: Reread) -> None:
         with self._database.begin(self._connection):
+            self._lock_writing(self.tables)
             self._check_entries(batch)
             homes = self._homes(batch)
             staged = list(self._stage(homes))
@@ -309,6 +320,7 @@ class Store:
     def _write_running(self, totals: Sequence[tuple[TopicPartition, int, RunningTotal]], now: Positions) -> None:
         connection, table = self._connection, self.tables.running_positions
         with self._database.begin(connection):
+            self._lock_writing(self.tables)
             self._check_id(is_alone=True)
             self._notice_growth()
             # The results of earlier windows may be gone, and would never take the place of their running totals.
@@ -359,9 +371,12 @@ class Store:
 
     def replace_main(self) -> None:
         """Replace the present tables with these spare ones."""
-        main = Namespace.of(self._pipeline, in_postgres=self._database.is_postgres)
-        with self._database.begin(self._connection, _REPLACE_S):
-            layout.replace_main(self._connection, self.tables, main)
+        main = self._tables()
+        with self._transaction(_ALL_ROWS_S):
+            self._lock_writing(main, is_shared=False)
+            layout.check_triggers(self._connection, main)
+            continue_changes(self._connection, self.tables, main)
+            layout.replace_main(self._connection, self.tables, main.namespace)
 
     def _grow(self, shapes: Mapping[Shape, Iterable[Wanted]]) -> None:
         """Create tables and columns that are missing for these shapes and measures."""
@@ -374,7 +389,7 @@ class Store:
             return
         # The first null key of a large table needs new indexes.
         is_slow = any(shape.has_nulls for shape in missing)
-        with self._transaction(_REPLACE_S if is_slow else None):
+        with self._transaction(_INDEX_S if is_slow else None):
             self.entries = layout.grow(self._connection, self.tables, missing, self._present)
             self._seal()
 
@@ -485,12 +500,13 @@ class Store:
 
 
 def check_replaceable(pipeline: str, database: Database) -> None:
-    """Raise RightsError if PostgreSQL would refuse to drop the present tables, after a long rebuild."""
-    if not database.is_postgres:
-        return
+    """Raise RightsError if the present tables have a trigger, or if PostgreSQL would refuse to drop them."""
+    main = Tables(Namespace.of(pipeline, in_postgres=database.is_postgres))
     with database.connect() as connection, database.begin(connection), connection.begin_nested() as trial:
+        layout.check_triggers(connection, main)
         try:
-            layout.drop_tables(connection, Tables(Namespace.of(pipeline, in_postgres=True)))
+            if database.is_postgres:
+                layout.drop_tables(connection, main)
         except DependentObjectsStillExist as error:
             raise handover.RightsError(
                 f"the tables in {database} cannot be replaced: {error.diag.message_detail}",

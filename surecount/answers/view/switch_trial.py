@@ -1,14 +1,15 @@
-"""Try whether new tables in PostgreSQL could take the place of the present ones, before anything is filled."""
+"""Try whether new tables could take the place of the present ones, before anything is filled."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import closing, suppress
+from pathlib import Path
 
 from psycopg.errors import InsufficientPrivilege
 from sqlalchemy import Connection
 
-from surecount.answers.view import handover, layout
+from surecount.answers.view import dependents, handover, layout
 from surecount.answers.view.bulk import execute, quoted
 from surecount.answers.view.database import Database
 from surecount.answers.view.entries import fitting
@@ -45,6 +46,35 @@ def check_switch(pipeline: Pipeline, shapes: Shapes, database: Database) -> None
         _check_unpublished(database)
         check_replaceable(pipeline.name, database)
         _check_keeps_rights(pipeline, shapes, database)
+    elif _has_sql_views(database):
+        check_replaceable(pipeline.name, database)
+        _check_keeps_sql_views(pipeline, shapes, database)
+
+
+def _has_sql_views(database: Database) -> bool:
+    """Whether somebody has added SQL to a file of SQLite. A missing file is not created."""
+    if not Path(database.url.removeprefix("sqlite:///")).exists():
+        return False
+    with database.connect() as connection, database.errors():
+        return dependents.has_sql_views(connection)
+
+
+def _check_keeps_sql_views(pipeline: Pipeline, shapes: Shapes, database: Database) -> None:
+    """Let empty tables for ``shapes`` take the place of the present ones in SQLite, and roll that back."""
+    main, tables = Tables(Namespace(None)), Tables(Namespace(None, "~try~"))
+    with database.connect() as connection, database.begin(connection), connection.begin_nested() as trial:
+        if layout.exist(connection, main):
+            _create(connection, tables, pipeline, shapes)
+            layout.replace_main(connection, tables, main.namespace, aside=Namespace(None, "~tried~"))
+        trial.rollback()
+
+
+def _create(connection: Connection, tables: Tables, pipeline: Pipeline, shapes: Shapes) -> None:
+    layout.prepare(connection, tables, pipeline.name, layout.Generation(pipeline.generation))
+    entries = layout.grow(connection, tables, shapes, frozenset(shapes))
+    running = {aggregate.name for aggregate in pipeline.aggregate if aggregate.running}
+    if running:
+        layout.add_running(connection, tables, [shape for shape in entries if shape.aggregate in running])
 
 
 def _check_unpublished(database: Database) -> None:
@@ -69,14 +99,11 @@ def _check_keeps_rights(pipeline: Pipeline, shapes: Shapes, database: Database) 
             present = layout.table_set(connection, main)
             rights = Handover(connection, present)
             tables = Tables(Namespace(_free_schema(connection, present.schema)))
-            layout.prepare(connection, tables, pipeline.name, layout.Generation(pipeline.generation))
-            entries = layout.grow(connection, tables, shapes, frozenset(shapes))
-            running = {aggregate.name for aggregate in pipeline.aggregate if aggregate.running}
-            if running:
-                layout.add_running(connection, tables, [shape for shape in entries if shape.aggregate in running])
+            _create(connection, tables, pipeline, shapes)
             new = layout.table_set(connection, tables)
             handover.seal(connection, new, present.schema)
             rights.give(new)
+            rights.check_subscribers(new)
         trial.rollback()
 
 

@@ -12,13 +12,18 @@ import pytest
 from surecount.answers.view import changes
 from surecount.answers.view import store as store_module
 from surecount.answers.view.changes import changed_rows, read_mark
+from surecount.answers.view.fill import shapes
+from surecount.answers.view.layout import Generation
+from surecount.answers.view.positions import Position
+from surecount.answers.view.records import BEFORE_START, Batch, Missing
 from surecount.answers.view.store import Store
+from surecount.history.outputs.values import ms_of
 from tests.support.adjusted_view import PARTITIONS, Life, Topics
 from tests.support.filled_view import shop, window
 from tests.support.measured_view import ask, events, measured, stamp
 from tests.support.plain_sql import plain_sql
 from tests.support.running import put_running
-from tests.support.view_batches import SHAPE, batch_of, ends, record
+from tests.support.view_batches import RESULTS, SHAPE, batch_of, ends, record
 
 WINDOW = ("window_start", "window_end")
 IDENTITIES = {
@@ -170,6 +175,58 @@ def test_an_emptied_row_stays_for_sql_and_counts_again_after_a_late_record(view)
     for question in ({}, {"group_by": ["day"]}):
         assert [(row["count"], row["sum"]["amount"]) for row in ask(pipeline, **question)] == [(1, 3)]
     assert topics.audit(pipeline).balanced
+
+
+@pytest.mark.parametrize("is_spare", [False, True], ids=["rebuild", "view --rebuild"])
+@pytest.mark.parametrize("optional", [False, True], ids=["primary key", "optional key"])
+def test_a_load_continues_through_a_rebuild(view, connect, is_spare, optional):
+    pipeline = shop(view, key=[{"field": "customer", "optional": optional}, {"field": "shard", "type": "int"}])
+    old, new, gone = Topics(), Topics(), None if optional else "eve"
+    for customer, hour, amount in (("ada", 0, 1), ("bob", 0, 2), (gone, 1, 3)):
+        old.write(json.loads(window(customer, hour, 1, amount)))
+    for customer, amount in (("ada", 1), ("bob", 20)):
+        new.write(json.loads(window(customer, 0, 1, amount)))
+    with closing(old.store(pipeline)) as present, plain_sql(view) as sql:
+        generation = Generation(1 if is_spare else 2)
+        with closing(Store(connect(), "shop", shapes(pipeline), is_spare=is_spare, generation=generation)) as store:
+            new.read(store)
+            old.read(present)  # later than all new rows
+            warehouse = Warehouse(sql, {name: IDENTITIES[name] for name in ("per_customer", "per_customer_all_keys")})
+            warehouse.check()
+            store.replace_main() if is_spare else store.switch()
+        warehouse.check()
+        assert sql.rows("SELECT count, amount FROM per_customer_all_keys ORDER BY window_start") == [(2, 21), (0, None)]
+        assert [row["key"]["customer"] for row in ask(pipeline)] == ["ada", "bob"]
+
+        new.write(json.loads(window(gone, 1, 1, 4, late=True)))
+        with closing(Store(connect(), "shop", shapes(pipeline), generation=generation)) as store:
+            new.read(store)
+        warehouse.check()
+        assert [row["sum"]["amount"] for row in ask(pipeline)] == [1, 20, 4]
+        assert new.audit(pipeline).balanced
+        if sql.is_postgres:
+            sql.run('DROP SCHEMA IF EXISTS "shop~g1" CASCADE')
+
+
+def test_a_rebuild_does_not_empty_windows_that_kafka_has_deleted(store, connect, view):
+    batch = batch_of(record(minute=0), record(minute=5))
+    store.write(batch, {}, ends(batch))
+    deleted = Batch(missing=[Missing(*RESULTS, 0, 0, BEFORE_START, ended_by=ms_of("2026-01-31T23:01:00.000Z"))])
+    with closing(Store(connect(), "shop", {SHAPE: ["amount"]}, is_spare=True)) as spare, plain_sql(view) as sql:
+        spare.write(deleted, {}, {})
+        spare.replace_main()
+        assert sql.rows("SELECT count, window_start > '2026-01-31T23:01:00Z' FROM per_customer") == [(0, True)]
+
+
+def test_a_running_total_without_a_result_leaves_an_emptied_row(view):
+    with closing(Topics().store(shop(view, running="1 s"))) as store, plain_sql(view) as sql:
+        put_running(store, [window("ada", 0, 1, 1)])
+        for complete_ms in (1_800_000_000_000, 1_800_001_000_000):
+            position = Position(1, None, complete_ms, "2026-01-06T00:00:00.000Z")
+            store.write(Batch(), store.positions(), {RESULTS: position})
+            put_running(store, [])
+        assert sql.rows("SELECT customer FROM per_customer_running") == []
+        assert sql.rows("SELECT customer, count FROM per_customer") == [("ada", 0)]
 
 
 def test_a_mark_divides_the_changes_of_closed_and_open_windows(view, connect):

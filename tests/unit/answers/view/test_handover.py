@@ -168,6 +168,7 @@ _OBSTACLES = {
         {"key": [{"field": "customer", "optional": True}]},
     ),
     "another's publication": ("CREATE PUBLICATION NAME_p FOR TABLE NAME.per_customer", {}),
+    "no TRUNCATE": (_PUBLISH.format("WITH (publish = 'insert, update')"), {}),
     "another's table": ("ALTER TABLE NAME.per_customer OWNER TO NAME_reports", {}),
 }
 
@@ -223,6 +224,23 @@ def test_both_rebuilds_refuse_before_they_start(simulate, postgres, view):
     ("create", "drop", "named"),
     [
         ("CREATE VIEW NAME_sum AS SELECT sum(amount) FROM NAME.per_customer", "DROP VIEW NAME_sum", "_sum depends on"),
+        (
+            "CREATE MATERIALIZED VIEW NAME_m AS TABLE NAME.per_customer",
+            "DROP MATERIALIZED VIEW NAME_m",
+            "_m depends on",
+        ),
+        (
+            "CREATE TABLE NAME_notes (c text, s timestamptz, e timestamptz, "
+            "FOREIGN KEY (c, s, e) REFERENCES NAME.per_customer)",
+            "DROP TABLE NAME_notes",
+            "_notes depends on",
+        ),
+        (
+            "CREATE TRIGGER mine BEFORE UPDATE ON NAME.per_customer "
+            "EXECUTE FUNCTION suppress_redundant_updates_trigger()",
+            "DROP TRIGGER mine ON NAME.per_customer",
+            "the trigger mine on per_customer",
+        ),
         ("CREATE PUBLICATION NAME_p FOR ALL TABLES", "DROP PUBLICATION NAME_p", "_p in .* is for all tables"),
     ],
 )
@@ -234,6 +252,19 @@ def test_the_plan_refuses_a_switch_that_would_break_what_others_have(site, creat
     finally:
         site.sql(drop)
     site.check(site.pipeline())
+
+
+@pytest.mark.parametrize(
+    ("publication", "changes", "named"),
+    [
+        (_PUBLISH.format(""), {"sum": ["amount", "tokens"]}, "lack the new column tokens"),
+        ("CREATE PUBLICATION NAME_p FOR TABLES IN SCHEMA NAME", {"name": "usage"}, "usage, which its subscribers lack"),
+    ],
+)
+def test_the_plan_refuses_what_subscribers_lack(site, publication, changes, named):
+    site.sql(publication)
+    with pytest.raises(RightsError, match=named):
+        site.check(site.pipeline(**changes))
 
 
 def test_a_database_that_cannot_be_asked_does_not_stop_a_rebuild(site, monkeypatch):
