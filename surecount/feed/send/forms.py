@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import io
 import json
 import re
 import shlex
@@ -70,8 +69,8 @@ class Expected:
 class Form:
     """The form of a file.
 
-    ``description`` is for people. ``convert`` reads the file from its start, and yields one or many whole lines at a
-    time. If ``is_plain``, its lines are the file's own bytes.
+    ``description`` is for people. ``convert`` reads the file from its start. If ``is_plain``, its lines are the file's
+    own bytes.
 
     Once a table is converted, ``tally`` has the number of its lines of each kind, and ``doubts`` name
     the lines that may be something else. ``warnings`` are about an option that was given. ``utc_column`` has times
@@ -93,16 +92,16 @@ class Form:
     def lines(self) -> Iterator[bytes]:
         """Yield a line for each record; blank lines are no records. Raises SurecountError for what cannot be read."""
         with naming(self.name):
-            yield from chain.from_iterable(map(io.BytesIO, self.convert()))
+            yield from self.convert()
 
     def batches(self) -> Iterator[list[bytes]]:
         """Yield the same lines in lists."""
         lines: list[bytes] = []
         size = 0
         with naming(self.name):
-            for piece in self.convert():
-                lines += io.BytesIO(piece).readlines()
-                size += len(piece)
+            for line in self.convert():
+                lines.append(line)
+                size += len(line)
                 if size >= _BATCH_BYTES:
                     yield lines
                     lines, size = [], 0
@@ -236,9 +235,7 @@ class _Detection:
         assumes_utf8 = self._encoding is None and self._reading.format != "lines" and not self._expected.has_decode
         if assumes_utf8:
             _check_utf8(self._head)
-        form = self._made(
-            "lines", ["lines"], lambda: unpack.whole_lines(unpack.utf8(self._text_blocks(), self._encoding))
-        )
+        form = self._made("lines", ["lines"], lambda: unpack.lines(unpack.utf8(self._text_blocks(), self._encoding)))
         form = replace(form, assumes_utf8=assumes_utf8)
         text = self._sample.strip()
         is_one_line = "\r" in text and "\n" not in self._sample

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import io
 import math
 from collections.abc import Iterator
 from decimal import Decimal
@@ -36,7 +37,7 @@ _YEARS_OF_NANOSECONDS = range(1678, 2262)
 
 
 def lines(file: BinaryIO) -> Iterator[bytes]:
-    """Yield the rows as lines of JSON, one or many at a time. Raises UnreadableError if the file is damaged."""
+    """Yield each row as a line of JSON. Raises UnreadableError if the file is damaged."""
     try:
         metadata, count = pq.ParquetFile(file).metadata, 0
         for number in range(metadata.num_row_groups):
@@ -47,7 +48,7 @@ def lines(file: BinaryIO) -> Iterator[bytes]:
                 count += len(rows)
                 step = max(1, _PIECE_BYTES * len(rows) // int(sizes.sum() + 1))
                 for start in range(0, len(rows), step):
-                    yield bytes(json_columns.bytes_of(rows[start : start + step]))
+                    yield from io.BytesIO(json_columns.bytes_of(rows[start : start + step]))
         if count != (stated := sum(metadata.row_group(at).num_rows for at in range(metadata.num_row_groups))):
             raise OSError(f"it has {plural(count, 'rows')}, and says that it has {stated:,}")
     except (pa.ArrowException, OSError, UnicodeError, orjson.JSONEncodeError) as error:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import io
 from collections import Counter, deque
 from collections.abc import Iterable, Iterator
 from itertools import islice
@@ -26,7 +27,7 @@ def lines(
     tally: Counter[str] | None = None,
     listed_doubts: list[str] | None = None,
 ) -> Iterator[bytes]:
-    """Yield the rows as lines of JSON, one or many at a time, and a blank line for an empty row or a further header.
+    """Yield each row as a line of JSON, and a blank line for an empty row or a further header.
 
     ``tally`` gets the number of lines of each kind: record, header, title, blank and skipped. ``listed_doubts`` gets
     the lines that may be something else. Raises UnreadableError for a row that does not fit the header.
@@ -53,7 +54,7 @@ def lines(
         else:
             last_line = text.put_back(converted.rest, converted.lines)
             table.add_ordinary(converted.lines, converted.numbers)
-            yield converted.json
+            yield from io.BytesIO(converted.json)
         for row in rows:
             yield table.line_of(*row)
             if text.count >= last_line:

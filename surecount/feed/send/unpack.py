@@ -5,6 +5,7 @@ from __future__ import annotations
 import bz2
 import codecs
 import gzip
+import io
 import lzma
 import re
 import zlib
@@ -120,14 +121,14 @@ def utf8(content: Iterable[bytes], encoding: str | None) -> Iterator[bytes]:
         yield from (text.encode(errors="surrogatepass") for text in texts(content, encoding))
 
 
-def whole_lines(content: Iterable[bytes]) -> Iterator[bytes]:
-    """Cut blocks at line ends; the last line gets one. Raises UnreadableError for a line that is too long."""
+def lines(content: Iterable[bytes]) -> Iterator[bytes]:
+    """Split blocks into lines, all with a line end. Raises UnreadableError for a line that is too long."""
     begun, count = b"", 0
     for block in content:
         if end := block.rfind(b"\n") + 1:
-            count += block.count(b"\n")
-            yield begun + block[:end]
-            begun = b""
+            whole = io.BytesIO(begun + block[:end]).readlines()
+            begun, count = b"", count + len(whole)
+            yield from whole
         begun += block[end:]
         if len(begun) > LONGEST:
             raise too_long(f"line {count + 1:,}")

@@ -166,8 +166,8 @@ def no_file():
     ],
 )
 def test_a_file_is_converted_once_if_its_lines_have_room(tmp_path, monkeypatch, module, name, value, conversions):
-    passes, whole_lines = [], unpack.whole_lines
-    monkeypatch.setattr(unpack, "whole_lines", lambda content: passes.append(1) or whole_lines(content))
+    passes, split = [], unpack.lines
+    monkeypatch.setattr(unpack, "lines", lambda content: passes.append(1) or split(content))
     monkeypatch.setattr(module, name, value)
     lines = [b'{"n": %d}\n' % number for number in range(50_000)]
     (file := tmp_path / "a.jsonl.gz").write_bytes(gzip.compress(b"".join(lines), 1))
