@@ -176,10 +176,11 @@ def test_a_new_producer_aborts_the_transaction_of_the_old_one_and_fences_it(brok
     new = broker.transaction(topic, b"new")
     with raises(KafkaError._FENCED, "fatal"):
         old.commit_transaction(TIMEOUT_S)
+    # The client reports the error once, to the first call that serves its events. An abort may be that call.
+    with raises(KafkaError._FENCED, "fatal"):
+        wait_until(lambda: old.poll(0.1) < 0, TIMEOUT_S, "the fatal error", 0)
     with raises(KafkaError._FENCED, "fatal"):
         old.abort_transaction(TIMEOUT_S)
-    with raises(KafkaError._FENCED, "fatal"):
-        old.poll(1)
     new.commit_transaction(TIMEOUT_S)
     broker.wait_for_stable(topic, 4)
     assert until_end(broker.reader(topic)) == [(2, b"new"), (4, END)]
