@@ -8,6 +8,7 @@ from typing import Annotated
 import typer
 from rich.text import Text
 
+from surecount.answers.view.publishing import topic_plan as publish_plan
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, print_json
 from surecount.cluster.kafka import topic_plan
 from surecount.cluster.kafka.settings import BROKERS_DEFAULT
@@ -57,13 +58,16 @@ def topics(
         if alter_sources:  # topics may be made before there is a cluster
             planned = source_topics.alter(loaded, partitions, cluster_if_any(directory, flink), note)
             planned += journal_plan.apply(loaded, note) + send_plan.apply(loaded, note)
+            planned += publish_plan.apply(loaded, note)
         elif apply:
             planned = topic_plan.apply(loaded, partitions, note)
             planned += journal_plan.apply(loaded, note) + send_plan.apply(loaded, note)
+            planned += publish_plan.apply(loaded, note)
         else:
             planned = topic_plan.plan(loaded, partitions, note)
             answers = planned[-1].state != "unknown"
             planned += journal_plan.plan(loaded, ask=answers) + send_plan.plan(loaded, ask=answers)
+            planned += publish_plan.plan(loaded, ask=answers)
     if as_json:
         print_json([one.to_dict() for one in planned])
     else:

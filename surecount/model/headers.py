@@ -40,6 +40,8 @@ TIME_HEADER = "surecount.time"
 """On the marker of a recount: the event time, in ms since 1970. The event is not void, but counts without ingest."""
 GENERATION_HEADER = "surecount.generation"
 """On a marker: the generation of its entry, from 2 on."""
+PUBLISHED_HEADER = "surecount.published"
+"""On the records of ``aggregate.publish``: the name of the pipeline."""
 
 _PRODUCER_PREFIX = "producer."
 _RENAMED = re.compile(r"(?:producer\.)+surecount\.", re.DOTALL)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
@@ -15,6 +16,7 @@ from surecount.answers.view.layout import read_entries, read_kept
 from surecount.answers.view.migrations import readable
 from surecount.answers.view.places import located, stores_of
 from surecount.answers.view.positions import read_missing, read_positions
+from surecount.answers.view.publishing.audited import read_published
 from surecount.answers.view.tables import COUNT, END, LATE, LATE_BY, START, Entry, Namespace, Tables
 from surecount.audit.proofs.view import row_keys
 from surecount.audit.proofs.view.books import Adjusted
@@ -31,7 +33,15 @@ _ROWS_AT_ONCE = 10_000
 def databases_of(pipeline: config.Pipeline, file: Path, between: tuple[int, int] | None) -> list[Open]:
     """The databases of a pipeline's view, as the audit opens them for the windows that start between two times."""
     stores, scope = stores_of(located(pipeline, file)), between and Scope(*between)
-    return [partial(read_contents, pipeline.name, store, setting, scope) for store, setting in stores.items()]
+    return [partial(_with_published, pipeline, store, setting, scope) for store, setting in stores.items()]
+
+
+@contextmanager
+def _with_published(
+    pipeline: config.Pipeline, store: str, setting: config.Store, scope: Scope | None
+) -> Iterator[Contents]:
+    with read_contents(pipeline.name, store, setting, scope) as contents:
+        yield replace(contents, published=partial(read_published, pipeline, setting, scope))
 
 
 @contextmanager

@@ -75,7 +75,7 @@ class Database:
         """``name`` is that of the pipeline, after which the default file is called."""
         self.url = url_of(name, setting)
         self.is_postgres = self.url.startswith("postgresql:")
-        self._setting, self._read_only, self._timeout_s = setting, read_only, timeout_s
+        self._name, self._setting, self._read_only, self._timeout_s = name, setting, read_only, timeout_s
         self._had_password = False
         settings = _TRANSACTION | {"statement_timeout": str(int(timeout_s * 1000))}
         self._settings = _set("LOCAL", settings | ({"transaction_read_only": "on"} if read_only else {}))
@@ -83,6 +83,20 @@ class Database:
 
     def __str__(self) -> str:
         return self.url.partition("?")[0]
+
+    def for_reading(self, timeout_s: float) -> Database:
+        """The same database, with read-only connections of its own."""
+        return Database(self._name, self._setting, read_only=True, timeout_s=timeout_s)
+
+    def identity(self) -> str:
+        """What tells it from a copy, which has the same tables. Raises UnavailableError."""
+        if self.is_postgres:
+            return str(self)
+        path = Path(self.url.removeprefix("sqlite:///")).resolve()
+        try:
+            return f"{path} {path.stat().st_ino}"
+        except OSError as error:
+            raise UnavailableError(f"{self}: {error.strerror}") from error
 
     def connect(self) -> Connection:
         """Open a connection. Raises UnavailableError."""

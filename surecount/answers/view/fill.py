@@ -27,6 +27,7 @@ from surecount.answers.view.entries import shape_of
 from surecount.answers.view.layout import FIRST, Generation
 from surecount.answers.view.looking import Looks
 from surecount.answers.view.positions import Position, Positions, read_progress
+from surecount.answers.view.publishing.duty import Duty, Publishing
 from surecount.answers.view.records import BEFORE_START, DELETED, Batch, Missing, Shape, Wanted, format_ms
 from surecount.answers.view.running_reader import RunningReader
 from surecount.answers.view.store import FencedError, Store, drop_spare
@@ -85,13 +86,19 @@ class Session:
     """One connection to a database, and one membership in the group that fills it. Close it at the end.
 
     ``positions`` are those of the session's partitions, as in the database. ``missing`` are the offsets that the
-    database lacks, as of when the session got its partitions or last left a record out.
+    database lacks, as of when the session got its partitions or last left a record out. ``duty``: when it publishes.
 
     Raises UnavailableError, FencedError, or SurecountError from Kafka; then begin another one.
     """
 
     def __init__(
-        self, pipeline: Pipeline, database: Database, *, is_spare: bool = False, is_doubted: bool = False
+        self,
+        pipeline: Pipeline,
+        database: Database,
+        *,
+        is_spare: bool = False,
+        is_doubted: bool = False,
+        duty: Duty = "none",
     ) -> None:
         self._pipeline = pipeline
         self._topics = list(pipeline.topics.all)
@@ -124,6 +131,8 @@ class Session:
         with ExitStack() as opened:
             opened.callback(self._admin.close)
             opened.callback(self.store.close)
+            self._publishing = Publishing(pipeline, database, self.store, duty)
+            opened.callback(self._publishing.close)
             self._check_same_topics(database)
             self.store.note_types(pipeline.spec().aggregates)
             self._began_ms = self.store.clock_ms()
@@ -146,12 +155,16 @@ class Session:
     @property
     def is_complete(self) -> bool:
         """Whether this view and others have written all that was readable when the session began."""
-        return not self.store.is_aside and self._has_all()
+        return not self.store.is_aside and self._has_all() and self._publishing.is_done
 
     def _has_all(self) -> bool:
+        return self._complete_ms() >= self._began_ms
+
+    def _complete_ms(self) -> int:
+        """The database has all that was committed by this time, by its own clock."""
         times = [one.complete_ms or 0 for (topic, _), one in self.store.positions().items() if topic in self._topics]
-        has_running = self._running is None or self._running.complete_ms >= self._began_ms
-        return has_running and min(times, default=0) >= self._began_ms
+        complete_ms = min(times, default=0)
+        return complete_ms if self._running is None else min(complete_ms, self._running.complete_ms)
 
     def step(self) -> bool:
         """Read for up to half a second, and write what was read. Returns whether anything was written."""
@@ -160,6 +173,7 @@ class Session:
             # These messages may be of the time before. They are read again, from the positions in the database.
             assigned, self._assigned = self._assigned, None
             self._begin(assigned)
+            self._publishing.assign(has_first_partition=(self._pipeline.topics.results, 0) in assigned)
             self._has_begun = True
             self._looks.heard()
             return False
@@ -174,6 +188,8 @@ class Session:
             is_written = self._write(messages)
             if self._running and self._has_begun:
                 self._running.step()
+        if self._publishing.is_on_duty and (complete_ms := self._complete_ms()) >= self._began_ms:
+            self._publishing.step(complete_ms, self._closed_until_all())
         self._expire()
         if self.store.is_aside and self._has_all():
             self.store.switch()
@@ -341,12 +357,16 @@ class Session:
         self._closed[partition] = closed
         return min(closed, format_ms(self.waiting.first_end - 1))
 
+    def _closed_until_all(self) -> str:
+        """The latest end of a closed window in the session's partitions."""
+        return max((one.closed_until or "" for one in self.positions.values()), default="")
+
     def _expire(self) -> None:
         """Delete old windows, once a minute, or at once if there are more."""
         usual_ms = self._pipeline.view.keep
         keep_ms = {shape.aggregate: usual_ms for shape in self.store.entries if usual_ms}
         keep_ms |= {aggregate.name: aggregate.keep for aggregate in self._pipeline.aggregate if aggregate.keep}
-        closed = max((one.closed_until or "" for one in self.positions.values()), default="")
+        closed = self._publishing.published_until if self._pipeline.published else self._closed_until_all()
         if not keep_ms or not closed or clock.monotonic() - self._expired_s < _EXPIRE_EVERY_S:
             return
         # A drained job closes windows that end in the future.
@@ -428,7 +448,7 @@ def fill(
         if breaker.wait_s():
             continue
         try:
-            with Session(pipeline, database) as session:
+            with Session(pipeline, database, duty="follow") as session:
                 has_logged_in = True
                 while not (ended.is_set() or session.renewal.is_due()):
                     if session.step():
@@ -459,7 +479,7 @@ def fill_once(pipeline: Pipeline, database: Database, *, is_doubted: bool = Fals
     If the job's output ``is_doubted``, no window with uncommitted results counts as closed.
     """
     while True:
-        with suppress(FencedError), Session(pipeline, database, is_doubted=is_doubted) as session:
+        with suppress(FencedError), Session(pipeline, database, is_doubted=is_doubted, duty="once") as session:
             while not session.is_complete:
                 session.step()
                 session.waiting.check()

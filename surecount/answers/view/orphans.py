@@ -9,7 +9,7 @@ from sqlalchemy import Connection, delete, exists, func, select, update
 from surecount.answers.view.changes import add_emptied_rows, take_stamp
 from surecount.answers.view.layout import ended_by
 from surecount.answers.view.records import format_ms
-from surecount.answers.view.tables import Entry, Tables
+from surecount.answers.view.tables import COUNT, LATE, START, Entry, Tables
 
 _RESULTS_MS = 600_000
 """After a result, those of all windows that end with it or earlier are committed within this time."""
@@ -29,7 +29,13 @@ def delete_orphans(connection: Connection, tables: Tables, entries: Iterable[Ent
             orphans = ended_by(table, noted)
             if connection.scalar(select(exists().where(orphans))):
                 # So a reader of changes learns that these totals are gone, as it does by a result.
-                add_emptied_rows(connection, tables.windows(entry), table, [orphans], take_stamp(connection, tables))
+                closed, stamp = tables.windows(entry), take_stamp(connection, tables)
+                without_result = (
+                    closed.c[START].in_(select(table.c[START]).where(orphans)),
+                    closed.c[COUNT] <= closed.c[LATE],
+                )
+                connection.execute(update(closed).where(*without_result).values({entry.updated_at: stamp}))
+                add_emptied_rows(connection, closed, table, [orphans], stamp)
                 connection.execute(delete(table).where(orphans))
     # A drained job closes windows that end in the future.
     connection.execute(

@@ -45,6 +45,7 @@ Kind = Literal[
     "written_again",
     "view_differs",
     "view_missing",
+    "publish_differs",
     "journal_damaged",
     "adjustment_missing",
     "adjustment_unexpected",

@@ -164,6 +164,8 @@ def _operator(pipeline: Pipeline) -> Iterator[Needed]:
     for topic in _output_topics(pipeline):
         yield of(pipeline.kafka, Right("topic", topic, ("Create",)), "submit creates it")
         yield of(pipeline.kafka, Right("topic", topic, ("Read", "DescribeConfigs")), "audit reads it, doctor checks it")
+    for topic in pipeline.published.values():
+        yield of(pipeline.kafka, Right("topic", topic, ("Create", "Read", "DescribeConfigs")), "audit --view reads it")
     # Transactional ids of the jobs and of replay begin like the group ids.
     ids = Right("transactional-id", own, ("Describe",), prefixed=True)
     yield of(pipeline.kafka, ids, "doctor and start list open transactions")
@@ -178,6 +180,11 @@ def _reader(pipeline: Pipeline) -> Iterator[Needed]:
         yield Needed("reader", pipeline.kafka, Right("topic", topic, ("Read",)), "is read")
     groups = Right("group", f"{pipeline.name}.", ("Read",), prefixed=True)
     yield Needed("reader", pipeline.kafka, groups, "readers use groups whose names begin with it")
+    for topic in pipeline.published.values():
+        written = Right("topic", topic, ("Create", "Write", "Read", "DescribeConfigs"))
+        yield Needed("reader", pipeline.kafka, written, "the view publishes totals to it")
+        ids = Right("transactional-id", pipeline.publishing_id, ("Write",), prefixed=True)
+        yield Needed("reader", pipeline.kafka, ids, "the view publishes in transactions")
 
 
 def _explain(pipeline: Pipeline) -> Iterator[Needed]:

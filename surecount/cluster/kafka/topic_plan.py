@@ -30,11 +30,13 @@ UNKNOWN = Cluster(0, frozenset(), {}, defaults=None)
 """A cluster that could not be read."""
 SENT_FILES = "sent-files"
 """The role of the topic in which ``surecount send`` notes its inputs."""
+PUBLISH = "publish"
+"""The role of a topic to which the view writes totals."""
 
 
 @dataclass(frozen=True)
 class Planned:
-    """A topic of a pipeline. ``role`` is ``source``, ``relay``, ``sent-files``, or its setting in ``[topics]``.
+    """A topic of a pipeline. ``role`` is ``source``, ``relay``, ``sent-files``, ``publish``, or its setting.
 
     If the topic exists, ``topic`` has the present values of the settings that matter, and ``faults`` what should
     change. Otherwise it has the settings to create it with. ``wanted_replicas`` is the number for a new topic.

@@ -161,6 +161,15 @@ def wanted_sent_files(pipeline: Pipeline, cluster: Cluster) -> Topic:
     return _topic(pipeline.sent_files_topic, 1, cluster, _capped(pipeline, _SENT_FILES_BYTES), config)
 
 
+def wanted_published(pipeline: Pipeline, name: str, cluster: Cluster) -> Topic:
+    """A topic of ``aggregate.publish``, with the settings to create it with. It follows that of results."""
+    results = cluster.topics.get(pipeline.topics.results)
+    largest = _capped(pipeline, largest_batches(pipeline)[pipeline.topics.results])
+    if results is None:
+        return _topic(name, 1, cluster, largest, _COMPACTED)
+    return _topic(name, results.partitions, cluster, min(largest, results.max_message_bytes), _COMPACTED)
+
+
 def _topic(name: str, partitions: int, cluster: Cluster, max_bytes: int, own: Mapping[str, str]) -> Topic:
     config = {
         **own,
@@ -236,6 +245,14 @@ def risks(topic: Topic) -> Iterator[Fault]:
     """What the doctor finds in any topic, and a setting corrects."""
     if topic.replicas >= 3 and topic.min_in_sync < 2:
         yield _fault(topic, "min.insync.replicas", 2, ": an acknowledged record may be on one broker", blocks=False)
+
+
+def published_faults(topic: Topic, cluster: Cluster) -> Iterator[Fault]:
+    """The faults of a topic of ``aggregate.publish``."""
+    if topic.config.get("cleanup.policy", "compact") != "compact":
+        yield _fault(topic, "cleanup.policy", "compact", ": retention would delete the totals of earlier windows")
+    yield from _replica_faults(topic, cluster)
+    yield from risks(topic)
 
 
 def source_risks(pipeline: Pipeline, topic: Topic) -> Iterator[Fault]:

@@ -277,6 +277,11 @@ class Pipeline(Model):
         return {aggregate.name: aggregate.publish for aggregate in self.aggregate if aggregate.publish}
 
     @property
+    def publishing_id(self) -> str:
+        """With the name of a published topic after it: the transactional id and the group of the view's producer."""
+        return f"{self.name}.publish."
+
+    @property
     def dropped_topic(self) -> str:
         """The list of dropped records. It exists only if :attr:`is_inline`."""
         return self.topics.dropped or self._default_topic("dropped")

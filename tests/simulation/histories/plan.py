@@ -61,7 +61,8 @@ def plan_of(seed: int) -> Plan:
     for _ in range(random.choice([0, 1, 1, 2])):
         last = len(steps) - 4 if plan.input_days in (None, 400) else len(steps) // 4
         steps.insert(random.randint(1, max(1, last)), _step(random, "rebuild"))
-    return replace(plan, steps=_with_outages(steps, Random(f"{seed} outages")))
+    rules = replace(plan.rules, publishes=Random(f"{seed} publish").random() < 0.5)
+    return replace(plan, rules=rules, steps=_with_outages(steps, Random(f"{seed} outages")))
 
 
 def _with_outages(steps: list[Step], random: Random) -> tuple[Step, ...]:

@@ -20,6 +20,7 @@ from tests.simulation.histories.producer import CUSTOMERS
 from tests.simulation.histories.rows import Row, figure_of, has_marks, unmarked_rows, wrong_rows
 from tests.simulation.histories.rules import iso, ms_of
 from tests.support.pipelines import read_committed
+from tests.support.published import differences, published
 
 _SUMS = ("count", "sum.amount", "sum.seconds")
 _ACCOUNTS = ("results", "corrections", "filtered", "voided", "rejected", "duplicates", "open", "outputs_deleted")
@@ -62,11 +63,22 @@ class Questions:
             (ms_of(row["start"]) < before) != ("incomplete" in row) for row in answer["rows"]
         ):
             raise Fault("a wrong mark of a new view", answer)
+        if self._model.rules.publishes:
+            self._judge_published(aggregate, answer["rows"], before)
         if has_running:
             so_far = [row for row in answer["rows"] if row.get("open")]
             window = self._model.rules.window(aggregate, self._desk.stage.now_ms)
             self._judge_rows("wrong running total", aggregate, so_far, *window, before)
         return rows, self._judge_rows("wrong row", aggregate, rows, 0, self._desk.closed_until(aggregate), before)
+
+    def _judge_published(self, aggregate: str, rows: list[Row], whole_since: int) -> None:
+        """The topic has the rows of the answer. Of windows that the view lacks, it may have better ones."""
+        pipeline = config.load(self._desk.stage.folder / f"{self._desk.stage.name}.toml")
+        table = [row for row in published(pipeline, aggregate) if ms_of(row["window_start"]) >= whole_since]
+        surplus, lacking = differences(table, [row for row in rows if ms_of(row["start"]) >= whole_since])
+        if surplus or lacking:
+            raise Fault("a wrong published row", f"{aggregate} has {surplus[:3]}, and lacks {lacking[:3]}")
+        self._desk.counts["published rows"] += len(table)
 
     def _is_early(self, aggregate: str, row: Row) -> bool:
         """Whether a recount has given a key its partial row in a window that is still open."""

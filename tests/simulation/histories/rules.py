@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from functools import lru_cache
@@ -89,6 +90,7 @@ class Rules:
     is_inline: bool = False
     has_running: bool = False
     generation: int = 1
+    publishes: bool = False
 
     def text(self, name: str, servers: str) -> str:
         mode = "inline" if self.is_inline else "ingest"
@@ -100,6 +102,8 @@ class Rules:
         text += _ADDED_MEASURES * self.has_added_measures + added
         if self.retention_days is not None:
             text += _RETENTION.format(hours=kept_ms(self.retention_days) // HOUR)
+        if self.publishes:
+            text = re.sub(r'(?<=\[\[aggregate]]\n)name = "(\w+)"', rf'\g<0>\npublish = "{name}.totals.\1"', text)
         return text.replace("\nwindow = ", '\nrunning = "1 s"\nwindow = ') if self.has_running else text
 
     @property

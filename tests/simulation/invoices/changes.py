@@ -154,6 +154,8 @@ HARMLESS = {
     "Topics.clean Topics.dropped Topics.running": "one rule refuses all other outputs, and `layout.outputs` draws it",
     "Performance.worker_memory Performance.replace_internals": "they apply to a worker's process, and to no record",
     "Sink.max_record": "it shortens the copy of a reject",
+    "Aggregate.keep": "like `view.keep`, it deletes rows of the view, and no job reads it",
+    "Aggregate.publish": "it copies rows of the view, which the histories compare; no job reads it",
     "Aggregate.close": "it is the default of `close --aggregate`, and no job reads it",
 }
 """Patterns of settings that decide no number, by the class that defines them."""

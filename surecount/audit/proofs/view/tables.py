@@ -28,6 +28,7 @@ from surecount.audit.proofs.view.books import (
 )
 from surecount.audit.proofs.view.digests import Numbers, RowKey
 from surecount.audit.proofs.view.merged_rows import MergedRows
+from surecount.audit.proofs.view.published import PublishedTables, published_differences
 from surecount.audit.proofs.view.row_keys import ALL_KEYS, CORRECTIONS, ID, WINDOWS, rows_of
 from surecount.audit.records.times import stored_time
 from surecount.cluster.kafka import topics
@@ -66,6 +67,7 @@ class Contents:
     - ``books``: the rows of ``_books``; None if they are not to be compared. ``adjusted``: more of their columns.
     - ``unshown``: by aggregate, the records in ``_books`` less those in windows, because of adjustments.
     - ``rounded_until``: the offsets up to which a view of an earlier release has read the partitions.
+    - ``published``: reads the tables again that a topic has to equal.
     """
 
     store: str
@@ -78,6 +80,7 @@ class Contents:
     adjusted: Adjusted = field(default_factory=dict)
     unshown: Mapping[str, int] = field(default_factory=dict)
     rounded_until: Mapping[TopicPartition, int] = field(default_factory=dict)
+    published: Callable[[], Iterable[PublishedTables]] = tuple
 
     def has_read_before(self, topic_partition: TopicPartition, offset: int) -> bool:
         """Whether the view has taken any offset of a partition before this one."""
@@ -142,6 +145,7 @@ class TableAudit:
             unlike = [_difference(contents.store, *one) for one in islice(differing, most_named())]
             more = sum(1 for _ in differing)
         others = [*(_missing(one) for one in contents.missing if not one.is_before_start), *self._check_books(reading)]
+        others += published_differences(self._pipeline.kafka, contents.published)
         count = len(others) + len(unlike) + more
         books = ViewBooks(contents.store, contents.database, rows.compared, reading.since, count, rows.uncompared)
         return Report(

@@ -12,6 +12,7 @@ from surecount.answers.view.answers import Answers, NotYetError
 from surecount.answers.view.database import Database
 from surecount.answers.view.fill import shapes
 from surecount.answers.view.positions import Position
+from surecount.answers.view.publishing.rows import TableRows
 from surecount.answers.view.queries import BadQueryError, parse
 from surecount.answers.view.records import DELETED, Batch, Missing, read_running
 from surecount.answers.view.store import Store
@@ -30,6 +31,7 @@ class Shop:
         self.pipeline, self.topics = measured(view, running="1 s", **changed), Topics()
         self.store = self.topics.store(self.pipeline)
         self.close = self.store.close
+        self._mark, self._counts = "", {}
 
     def write(self, *records):
         for record in records:
@@ -41,6 +43,15 @@ class Shop:
 
     def ask(self, **question):
         return ask(self.pipeline, with_open=True, **question)
+
+    def follow_changes(self):
+        """Whether each customer's row counts, for a publisher that reads only changes."""
+        database = Database(self.pipeline.name, self.pipeline.view, read_only=True)
+        with closing(database), database.snapshot() as connection:
+            rows = TableRows(self.pipeline, "per_customer", connection, self.store.tables, self.store.id)
+            self._counts |= {change.row["customer"]: change.counts for change in rows.changed_since(self._mark)}
+            self._mark = rows.mark
+        return self._counts
 
 
 @pytest.fixture
@@ -128,6 +139,7 @@ def test_totals_whose_results_never_come_do_not_stay(shop):
         )
         shop.run()
         assert [row["key"]["customer"] for row in shop.ask()] == names
+        assert sorted(customer for customer, counts in shop.follow_changes().items() if counts) == names
 
 
 def test_the_table_follows_new_fields_null_keys_a_namesake_and_a_rebuild(shop, view):

@@ -1,0 +1,46 @@
+"""A consumer of a published topic, and the table that it should have by the answer of `query`."""
+
+import json
+
+from tests.support.pipelines import read_committed
+
+
+def table_of(messages):
+    """The newest value of each key. Asserts that no version of a key follows a greater one."""
+    table, versions = {}, {}
+    for message in messages:
+        if message.value() is None:
+            table.pop(message.key(), None)
+            continue
+        row = table[message.key()] = json.loads(message.value())
+        assert json.loads(message.key()).items() <= row.items()
+        assert row["version"] >= versions.get(message.key(), 0), row
+        versions[message.key()] = row["version"]
+    return [*table.values()]
+
+
+def published(pipeline, aggregate):
+    return table_of(read_committed(pipeline, pipeline.published[aggregate]))
+
+
+def flat(row):
+    """The members of the record that stands for a row of `query --json`."""
+    members = {**row["key"], "window_start": row["start"], "window_end": row["end"], **row["sum"]}
+    members |= {"count": row["count"], "late": row["late"], "open": bool(row.get("open"))}
+    members |= {"partial": bool(row.get("partial")), "incomplete": bool(row.get("incomplete"))}
+    for kind in ("min", "max", "latest", "distinct"):
+        members |= {f"{kind}_{field}": value for field, value in row.get(kind, {}).items()}
+    for field, terms in row.get("avg_of", {}).items():
+        members |= {f"avg_{term}_{field}": terms and terms[term] for term in ("sum", "count")}
+    return members
+
+
+def differences(table, answered):
+    """The rows that only the topic's table has, and those that only the answer has."""
+    expected = [*map(flat, answered)]
+    names = {name for row in expected for name in row}
+
+    def texts(rows):
+        return {json.dumps({name: row.get(name) for name in sorted(names or row)}) for row in rows}
+
+    return sorted(texts(table) - texts(expected)), sorted(texts(expected) - texts(table))
