@@ -14,6 +14,7 @@ from typing import Annotated, Any
 import typer
 from pydantic import ValidationError
 
+from surecount._util.without_pandas import without_pandas
 from surecount.cli import templates
 from surecount.cli.console import Directory, Trimmed, err, out, table
 from surecount.cli.file_options import with_reading
@@ -128,14 +129,16 @@ def new(
     else:
         templates.refuse_existing([target])
         servers = servers or _local_servers(directory)
-        with err.status("reading the sample"):
+        with err.status("reading the sample"), without_pandas():
             if topic is not None:
                 sample = samples.of_topic(Kafka(bootstrap_servers=servers), topic, known)
                 following = f"surecount submit {quoted}"
             else:
                 sample = samples.of_file(None if file == Path("-") else file, reading)
                 following = f"surecount run {quoted} {shlex.quote(str(file))}{sample.reading}"
-        written = templates.write_all({target: _drafted(name, servers, topic or f"{name}.events", sample, wishes)})
+        with without_pandas():
+            content = _drafted(name, servers, topic or f"{name}.events", sample, wishes)
+        written = templates.write_all({target: content})
     schema = folder / "pipeline.schema.json"
     schema.write_text(json.dumps(config.json_schema(), indent=2) + "\n", encoding="utf-8")
     out.print(*(f"wrote {path}" for path in (*written, schema)), f"next: {following}", sep="\n", soft_wrap=True)

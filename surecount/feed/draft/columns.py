@@ -6,11 +6,15 @@ import json
 import re
 from collections import Counter
 from collections.abc import Iterable, Sequence
-from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from decimal import Decimal
 from functools import cached_property
-from typing import Any
+from itertools import batched, compress, groupby
+from typing import Any, cast
+
+import orjson
+import pyarrow as pa
+import pyarrow.compute as pc
 
 from surecount.feed.encoders.types import Declared
 from surecount.model.spec import SCHEMA_MEMBER
@@ -28,6 +32,9 @@ _WORD = re.compile(r"[A-Z]+(?![a-z])|[A-Z]?[a-z]+|\d+")
 _UNNAMEABLE = re.compile(r"[\x00-\x1f\x7f-\x9f\ud800-\udfff]|^$|.{1001}")
 _KINDS = {"enum": "string", "bytes": "string", "uuid": "string", "map": "object", "record": "object"}
 _NUMERIC = {"int", "decimal", "float"}
+_SCALARS = frozenset({str, bytes, bool})
+_MANY_TEXTS = 200
+_BATCH = 500
 _DEEPEST = 8
 # Objects that map ids to values would make a field of each id.
 _MOST_FIELDS = 2_000
@@ -58,8 +65,7 @@ class Column:
 
     def drop_points(self) -> None:
         """Take all values for integers, if they are, and some are written as pandas writes them: ``1001.0``."""
-        texts = [*map(text_of, self.counts)]
-        if self.declared_kind or not all(map(_INTEGER.fullmatch, texts)) or all(map(str.isdigit, texts)):
+        if self.declared_kind or not all(map(_INTEGER.fullmatch, self.texts)) or all(map(str.isdigit, self.texts)):
             return
         values: list[Value] = [text_of(value).partition(".")[0].encode() for value in self.values]
         # Replacing all attributes drops the cached properties.
@@ -84,6 +90,26 @@ class Column:
     def counts(self) -> Counter[Value]:
         """How often each value occurs."""
         return Counter(self.values)
+
+    @cached_property
+    def types(self) -> set[type]:
+        """The Python types of the values."""
+        return {*map(type, self.counts)}
+
+    @cached_property
+    def texts(self) -> list[str]:
+        """The text of each value in ``counts``."""
+        return cast("list[str]", [*self.counts]) if self.types == {str} else [*map(text_of, self.counts)]
+
+    @cached_property
+    def arrow_texts(self) -> pa.Array | None:
+        """``texts`` as an array, if they are so many that this pays, and are all valid Unicode."""
+        if len(self.counts) < _MANY_TEXTS:
+            return None
+        try:
+            return pa.array(self.texts, pa.string())
+        except UnicodeEncodeError:  # JSON may have half of a surrogate pair
+            return None
 
     @cached_property
     def by_row(self) -> dict[int, Value]:
@@ -128,12 +154,21 @@ class Column:
     @cached_property
     def numbers(self) -> dict[Value, Decimal]:
         """The values that are numbers or number texts."""
-        return {value: Decimal(text) for value in self.counts if _NUMBER.fullmatch(text := text_of(value))}
+        are_numbers = self._are_numbers()
+        decimals = map(Decimal, compress(self.texts, are_numbers))
+        return dict(zip(compress(self.counts, are_numbers), decimals, strict=True))
+
+    def _are_numbers(self) -> Sequence[object]:
+        texts = self.arrow_texts
+        if texts is None:
+            return [*map(_NUMBER.fullmatch, self.texts)]
+        matches = pc.match_substring_regex(texts, f"^(?:{_NUMBER.pattern})$")
+        return cast("list[bool]", matches.to_numpy(zero_copy_only=False).tolist())
 
     @cached_property
     def has_zero_first(self) -> bool:
         """Whether an integer is written with a leading zero."""
-        return any(len(text) > 1 and text[0] == "0" and text.isdigit() for text in map(text_of, self.numbers))
+        return any(len(text) > 1 and text[0] == "0" for text in filter(str.isdigit, self.texts))
 
     @cached_property
     def other_than_numbers(self) -> Counter[Value]:
@@ -145,8 +180,9 @@ class Column:
         """Whether most values are numbers, not counting words for null."""
         if self.declared_kind in _NUMERIC:
             return True
-        others = sum(count for value, count in self.other_than_numbers.items() if value not in NULL_WORDS)
-        return sum(self.counts[value] for value in self.numbers) > others
+        numbers = sum(map(self.counts.__getitem__, self.numbers))
+        nulls = sum(self.counts[word] for word in ("", *NULL_WORDS))
+        return numbers > len(self.values) - numbers - nulls
 
     @cached_property
     def scale(self) -> int:
@@ -160,6 +196,8 @@ class Column:
             return self.declared_kind
         if self.is_numeric:
             return "decimal" if self.scale else "int"
+        if self.types == {str}:
+            return "string"
         types: Counter[Any] = Counter()
         for value, count in self.counts.items():
             types[value if isinstance(value, type) else type(value)] += count
@@ -172,37 +210,70 @@ def names_of(columns: Sequence[Column]) -> str:
     return ", ".join(column.name for column in columns[:5]) + (", …" if len(columns) > 5 else "")
 
 
-def columns_of(records: Iterable[bytes]) -> tuple[list[Column], int]:
+def columns_of(records: Iterable[bytes], *, has_only_texts: bool = False) -> tuple[list[Column], int]:
     """Return the fields in the order of their first occurrence, and the number of records that are JSON objects.
 
-    Rows are numbered among all records. Objects are opened, and arrays are not.
+    Rows are numbered among all records. Objects are opened, and arrays are not. ``has_only_texts`` lets a faster
+    parser read the rows of a table: it would round numbers.
     """
-    columns: dict[tuple[str, ...], Column] = {}
-    objects: set[tuple[str, ...]] = set()
+    parse = orjson.loads if has_only_texts else _parsed
+    fields = _Fields()
     total = 0
-
-    def add(members: dict[str, Any], outer: tuple[str, ...], row: int) -> None:
-        for name, value in members.items():
-            parts = (*outer, name)
-            if type(value) is dict and len(parts) < _DEEPEST:
-                if len(objects) < _MOST_FIELDS:
-                    objects.add(parts)
-                add(value, parts, row)
+    for batch in batched(enumerate(records), _BATCH, strict=False):
+        objects = []
+        for row, record in batch:
+            try:
+                members = parse(record)
+            except (ValueError, RecursionError):
                 continue
-            if (column := columns.get(parts)) is None:
-                if len(columns) >= _MOST_FIELDS or any(map(_UNNAMEABLE.search, parts)):
-                    continue
-                column = columns[parts] = Column(parts)
-            if value is not None:
-                column.rows.append(row)
-                column.values.append(type(value) if isinstance(value, list | dict) else value)
-
-    for row, record in enumerate(records):
-        with suppress(ValueError, RecursionError):
-            if isinstance(members := _DECODER.decode(record.decode("utf-8-sig")), dict):
-                total += 1
-                add(members, (), row)
-    for column in columns.values():
+            if type(members) is dict:
+                objects.append((row, members))
+        total += len(objects)
+        fields.add(objects, ())
+    for column in fields.columns.values():
         column.total = total
     # An object that is sometimes null is no field.
-    return [column for parts, column in columns.items() if column.values or parts not in objects], total
+    return [column for column in fields.columns.values() if column.values or column.parts not in fields.objects], total
+
+
+def _parsed(record: bytes) -> Any:
+    return _DECODER.decode(record.decode("utf-8-sig"))
+
+
+class _Fields:
+    """The columns of the records so far, and the paths at which they had objects."""
+
+    def __init__(self) -> None:
+        self.columns: dict[tuple[str, ...], Column] = {}
+        self.objects: set[tuple[str, ...]] = set()
+
+    def add(self, objects: Iterable[tuple[int, dict[str, Any]]], outer: tuple[str, ...]) -> None:
+        """Add objects with their rows. Neighbours that have the same members are turned into columns at once."""
+        for names, neighbours in groupby(objects, key=lambda pair: tuple(pair[1])):
+            rows, members = zip(*neighbours, strict=True)
+            for name, values in zip(names, zip(*map(dict.values, members), strict=True), strict=True):
+                self._add_values((*outer, name), rows, values)
+
+    def _add_values(self, parts: tuple[str, ...], rows: Sequence[int], values: Sequence[Any]) -> None:
+        if _SCALARS.issuperset(map(type, values)):
+            self._extend(parts, rows, values)
+            return
+        inner = []
+        for row, value in zip(rows, values, strict=True):
+            if type(value) is dict and len(parts) < _DEEPEST:
+                inner.append((row, value))
+            elif value is None:
+                self._extend(parts, (), ())
+            else:
+                self._extend(parts, (row,), (type(value) if isinstance(value, list | dict) else value,))
+        if inner and len(self.objects) < _MOST_FIELDS:
+            self.objects.add(parts)
+        self.add(inner, parts)
+
+    def _extend(self, parts: tuple[str, ...], rows: Sequence[int], values: Sequence[Value]) -> None:
+        if (column := self.columns.get(parts)) is None:
+            if len(self.columns) >= _MOST_FIELDS or any(map(_UNNAMEABLE.search, parts)):
+                return
+            column = self.columns[parts] = Column(parts)
+        column.rows += rows
+        column.values += values

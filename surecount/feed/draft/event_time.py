@@ -6,11 +6,12 @@ import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
+from itertools import compress
 
 import numpy as np
 
 from surecount._util import clock
-from surecount.engine.fields import time_texts
+from surecount.engine.fields import time_columns, time_texts
 from surecount.engine.fields.reasons import RejectedError
 from surecount.engine.windowing import window_bounds
 from surecount.feed.draft.columns import Column, Value, text_of
@@ -71,13 +72,22 @@ class Times:
     @cached_property
     def ms(self) -> dict[Value, int]:
         """The time of each value that is one, in ms since 1970."""
-        read = ((value, _ms(self.column, value, self.style)) for value in self.column.counts)
+        by_columns = _by_columns(self.column, self.style)
+        if len(by_columns) == len(self.column.counts):
+            return by_columns
+        read = ((value, by_columns.get(value) or _ms(self.column, value, self.style)) for value in self.column.counts)
         return {value: ms for value, ms in read if ms is not None}
+
+    @cached_property
+    def by_row(self) -> dict[int, int]:
+        """The time of each row that has one."""
+        times = zip(self.column.rows, map(self.ms.get, self.column.values), strict=True)
+        return {row: ms for row, ms in times if ms is not None}
 
     @cached_property
     def valid(self) -> int:
         """The number of records that have such a time."""
-        return sum(self.column.counts[value] for value in self.ms)
+        return sum(map(self.column.counts.__getitem__, self.ms))
 
     @property
     def is_complete(self) -> bool:
@@ -100,6 +110,14 @@ class Times:
     def needs_lenient(self) -> bool:
         """Whether an epoch time is a text, or has a fraction."""
         return not self.style.is_text and not all(isinstance(value, bytes) and value.isdigit() for value in self.ms)
+
+
+def _by_columns(column: Column, style: EventTime) -> dict[Value, int]:
+    """Return the times that the job's reader of columns is certain of. It only pays for many texts."""
+    if not style.is_text or column.types != {str} or (texts := column.arrow_texts) is None:
+        return {}
+    times_ms, is_read = time_columns.to_ms(texts, np.ones(len(texts), bool), style)
+    return dict(compress(zip(column.counts, times_ms.tolist(), strict=True), is_read.tolist()))
 
 
 def _ms(column: Column, value: Value, style: EventTime) -> int | None:
@@ -257,11 +275,7 @@ def is_ruled_out(other: Times, chosen: Times) -> bool:
 
 def moves_records(other: Times, chosen: Times, windows: Sequence[Window], *, is_whole: bool) -> bool:
     """Whether another field would put a record in another window. Of a part of the input, it must also be close."""
-    pairs = []
-    for row, value in chosen.column.by_row.items():
-        own_ms, other_ms = chosen.ms.get(value), other.ms.get(other.column.by_row.get(row, ""))
-        if own_ms is not None and other_ms is not None:
-            pairs.append((own_ms, other_ms))
+    pairs = [(ms, other.by_row[row]) for row, ms in chosen.by_row.items() if row in other.by_row]
     own, others = np.array(pairs, np.int64).reshape(-1, 2).clip(0, MAX_EVENT_TIME_MS).T
     gaps = own - others
     if other.are_dates and not chosen.are_dates and (np.abs(gaps - DAY_MS // 2) < DAY_MS).all():

@@ -191,13 +191,12 @@ class _Guess:
         sample, source, now_ms = self._sample, self._source, clock.now_ms()
         newest: dict[int, int] = {}
         behind_ms = ahead_ms = 0
-        for row, value in zip(times.column.rows, times.column.values, strict=True):
-            if (ms := times.ms.get(value)) is not None:
-                partition = sample.partitions[row] if sample.partitions else 0
-                newest[partition] = max(ms, newest.get(partition, ms))
-                behind_ms = max(behind_ms, newest[partition] - ms)
-                sent_ms = sample.timestamps_ms[row] if sample.timestamps_ms else now_ms
-                ahead_ms = max(ahead_ms, ms - sent_ms if sent_ms > 0 else 0)
+        for row, ms in times.by_row.items():
+            partition = sample.partitions[row] if sample.partitions else 0
+            newest[partition] = max(ms, newest.get(partition, ms))
+            behind_ms = max(behind_ms, newest[partition] - ms)
+            sent_ms = sample.timestamps_ms[row] if sample.timestamps_ms else now_ms
+            ahead_ms = max(ahead_ms, ms - sent_ms if sent_ms > 0 else 0)
         if behind_ms > _ROUND_MS[0]:
             # Waiting longer would delay every result of a running job.
             source.settings["out_of_orderness"] = format_duration(_rounded(behind_ms if behind_ms <= _HOUR else 0))
@@ -291,8 +290,7 @@ class _Guess:
         """Say what in the sample speaks against adding up all records. Only the user knows what it means."""
         order = [*range(len(self._sample.records))]
         if times is not None:
-            timed = {row: times.ms[value] for row, value in times.column.by_row.items() if value in times.ms}
-            order = sorted(timed, key=timed.__getitem__)
+            order = sorted(times.by_row, key=times.by_row.__getitem__)
         for counter in sum_checks.counters(sums, keys, self._unused(), order):
             if counter.is_likely:
                 self._doubt("sum", sums, counter.text)
@@ -329,6 +327,8 @@ class _Guess:
                 self._aggregate.remark("sum", versions.text)
 
     def _note_equal_records(self) -> None:
+        if any(len(column.counts) == len(self._sample.records) for column in self._columns):
+            return  # a field tells all records apart
         records = [record if self._sample.format else record.strip() for record in self._sample.records if record]
         if copies := len(records) - len({*records}):
             self._source.remark(

@@ -41,6 +41,8 @@ def versions(time: Column, sums: Sequence[Column], keys: Sequence[Column], other
     ``others`` are the fields without a role, except for times.
     """
     telling = [*keys, *(column for column in others if _tells_rows_apart(column))]
+    if any(len(column.counts) == column.total for column in (time, *telling)):
+        return None  # no two rows agree
     groups: dict[tuple[Value | None, ...], list[int]] = {}
     for row, value in time.by_row.items():
         groups.setdefault((value, *(column.by_row.get(row) for column in telling)), []).append(row)

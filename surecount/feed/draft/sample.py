@@ -142,7 +142,7 @@ def _head(descriptor: int) -> bytes:
 def _of_form(form: Form, reading: Reading) -> Sample:
     lines = (line for line in form.lines() if line.strip())
     records = _first(lines)
-    sample = _of_records(form.name, records, is_whole=next(lines, None) is None)
+    sample = _of_records(form.name, records, is_whole=next(lines, None) is None, is_table=form.format == "csv")
     description = "JSON Lines" + form.description.removeprefix("lines") if form.format == "lines" else form.description
     notes = tuple(f"warning: {warning}" for warning in form.warnings)
     return replace(
@@ -150,7 +150,6 @@ def _of_form(form: Form, reading: Reading) -> Sample:
         description=description,
         reading=reading,
         notes=notes,
-        is_table=form.format == "csv",
         utc_column=form.utc_column,
     )
 
@@ -165,17 +164,27 @@ def _first(lines: Iterable[bytes]) -> list[bytes]:
     return records
 
 
-def _of_records(name: str, records: list[bytes], envelopes: Sequence[Envelope] = (), *, is_whole: bool) -> Sample:
+def _of_records(
+    name: str, records: list[bytes], envelopes: Sequence[Envelope] = (), *, is_whole: bool, is_table: bool = False
+) -> Sample:
     if not records:
         raise SurecountError(f"{name} has no records", "without a sample, `surecount new NAME` writes an example")
     events = cloudevents.recognized(records, envelopes)
-    columns, objects = columns_of(events.documents if events else records)
+    columns, objects = columns_of(events.documents if events else records, has_only_texts=is_table and not events)
     if not objects:
         raise SurecountError(
             f"no record of {name} is a JSON object; the first is {records[0][:60]!r}",
             "other records need a decode function; `surecount new NAME` writes one to start from",
         )
-    sample = Sample(name, records, connect.with_declared(columns, records), objects, is_whole, envelopes=envelopes)
+    sample = Sample(
+        name,
+        records,
+        connect.with_declared(columns, records),
+        objects,
+        is_whole,
+        is_table=is_table,
+        envelopes=envelopes,
+    )
     if events is None:
         return sample
     return replace(

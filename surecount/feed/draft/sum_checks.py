@@ -5,13 +5,17 @@ from __future__ import annotations
 import re
 import shlex
 from collections.abc import Iterator, Sequence
-from decimal import Decimal
-from itertools import combinations
+from itertools import combinations, count, repeat
 from typing import NamedTuple
+
+import numpy as np
+from numpy.typing import NDArray
 
 from surecount._util.wording import plural
 from surecount.feed.draft import measures
 from surecount.feed.draft.columns import Column, Value, text_of
+
+Ints = NDArray[np.int64]
 
 _FEWEST_RISES = 3
 _RISES_OF_A_COUNTER = 10
@@ -64,13 +68,19 @@ def counters(
 
     ``order`` has the rows by their event times.
     """
+    if not sums:
+        return
     fields = measures.keys(others)[:_MOST_SERIES_FIELDS]
     likeliest = [*keys, *fields][:_MOST_PAIRED_FIELDS]
     series = [(), tuple(keys), *((field,) for field in (*keys, *fields)), *combinations(likeliest, 2)]
+    rows = 1 + max([*order, *(column.rows[-1] for column in (*sums, *keys, *fields) if column.rows)], default=0)
+    by_time = np.array(order, np.int64)
+    codes = {field: _codes(field, rows)[by_time] for field in (*keys, *fields)}
+    neighbours = {group: _neighbours([codes[field] for field in group], len(order)) for group in series}
     for column in sums:
-        readings = {row: column.numbers[value] for row, value in column.by_row.items() if value in column.numbers}
-        for group in dict.fromkeys(series):
-            if (rises := _rises(readings, group, order)) >= _FEWEST_RISES:
+        readings = _readings(column, rows)[by_time]
+        for group, (places, series_numbers) in neighbours.items():
+            if (rises := _rises(readings[places], series_numbers)) >= _FEWEST_RISES:
                 within = f" for each {' and '.join(field.name for field in group)}" if group else ""
                 text = (
                     f"{column.name} only rises{within}, as a counter does. If it is one, its sum means nothing: the "
@@ -80,21 +90,37 @@ def counters(
                 break
 
 
-def _rises(readings: dict[int, Decimal], group: Sequence[Column], order: Sequence[int]) -> int:
-    """How often readings rise within their groups; 0 if they also fall. A counter may be reset now and then."""
-    last: dict[tuple[Value | None, ...], Decimal] = {}
-    rises = 0
-    falls = 0
-    for row in order:
-        if (reading := readings.get(row)) is None:
-            continue
-        key = tuple(field.by_row.get(row) for field in group)
-        before = last.get(key, reading)
-        last[key] = reading
-        rises += reading > before
-        falls += reading < before
-        if falls > 100 and 2 * falls > rises:
-            return 0
+def _codes(field: Column, rows: int) -> Ints:
+    """A number below ``rows`` for the value in each row, or ``rows`` for none. Equal values get equal numbers."""
+    first: dict[Value, int] = {}
+    codes = np.full(rows, rows, np.int64)
+    codes[field.rows] = [*map(first.setdefault, field.values, count())]
+    return codes
+
+
+def _readings(column: Column, rows: int) -> NDArray[np.float64]:
+    """The number in each row, or NaN."""
+    readings = np.full(rows, np.nan)
+    readings[column.rows] = [*map(float, map(column.numbers.get, column.values, repeat("nan")))]
+    return readings
+
+
+def _neighbours(codes: Sequence[Ints], rows: int) -> tuple[Ints, Ints]:
+    """Sort rows into a series for each combination of codes. Return their places, and the number of their series."""
+    combined = np.zeros(rows, np.int64)
+    for own in codes:
+        combined = combined * (own.max(initial=0) + 1) + own
+        if len(codes) > 2:  # keep the product small
+            combined = np.unique(combined, return_inverse=True)[1]
+    places = np.argsort(combined, kind="stable")
+    return places, combined[places]
+
+
+def _rises(readings: NDArray[np.float64], series: Ints) -> int:
+    """How often readings rise within their series; 0 if they also fall. A counter may be reset now and then."""
+    is_read = np.isfinite(readings)
+    steps = np.diff(readings[is_read])[np.diff(series[is_read]) == 0]
+    rises, falls = int((steps > 0).sum()), int((steps < 0).sum())
     return rises if rises >= _RISES_PER_RESET * falls else 0
 
 
@@ -161,6 +187,8 @@ def _first_of_each(event_id: Sequence[Column]) -> set[int]:
 
 def _repeats(field: Column, counted: set[int] | None) -> list[tuple[int, int]]:
     """Each counted row that repeats a value, after the first row with that value."""
+    if len(field.counts) == len(field.values):
+        return []
     first: dict[Value, int] = {}
     pairs = []
     for row, value in field.by_row.items():
@@ -171,4 +199,4 @@ def _repeats(field: Column, counted: set[int] | None) -> list[tuple[int, int]]:
 
 def _varies(column: Column) -> bool:
     """Whether two records at random would mostly have different values."""
-    return 2 * sum(count**2 for count in column.counts.values()) <= len(column.values) ** 2
+    return 2 * sum(times**2 for times in column.counts.values()) <= len(column.values) ** 2

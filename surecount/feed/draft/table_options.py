@@ -6,7 +6,7 @@ import re
 import shlex
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from itertools import pairwise
+from itertools import islice, pairwise
 
 from surecount.errors import SurecountError
 from surecount.feed.draft import event_time, measures
@@ -17,6 +17,7 @@ from surecount.feed.send.reading import Reading
 from surecount.feed.send.tables import COMMA_NUMBER, first_date
 
 _CLOCK = re.compile(r" *\d\d?:\d\d(:\d\d([.,]\d+)?)?(\s?[AaPp][Mm])? *")
+_ONLY_WITH_A_POINT = re.compile(r"-?\d{1,40}\.(\d\d?|\d{4,40})", re.ASCII)
 _PROBES = 50
 
 
@@ -46,9 +47,9 @@ def with_dates(columns: Sequence[Column], reading: Reading) -> tuple[Reading, tu
     """Add ``--trim`` and ``--first-date``, with the reason, if more rows then have a time."""
     most = None
     for column in filter(event_time.has_dates, columns):
-        dates = {text: first_date(text.strip()) for text in map(text_of, column.counts)}
-        if not (changed := [text for text, date in dates.items() if text != date]):
+        if not (changed := [text for text in column.texts if text != first_date(text.strip())]):
             continue
+        dates = {text: first_date(text.strip()) for text in column.texts}
         if most is None:
             most = max((ways[0].valid for ways in event_time.candidates(columns, "UTC", None)), default=0)
         cleaned = Column(column.parts, values=[dates[text_of(value)] for value in column.values])
@@ -101,12 +102,16 @@ def date_and_clock(columns: Sequence[Column]) -> tuple[Column, Column] | None:
 
 
 def _numbers(column: Column) -> _Numbers | None:
-    texts = [text for text in map(text_of, column.counts) if text and text not in NULL_WORDS]
+    filled = (text for text in column.texts if text and text not in NULL_WORDS)
+    probes = [*islice(filled, _PROBES)]
     read, numbers, count = formatted_numbers.read, _Numbers(column, [], [], [], []), 0
-    if not column.is_numeric and not any(read(text, ".") or read(text, ",") for text in texts[:_PROBES]):
+    if not column.is_numeric and not any(read(text, ".") or read(text, ",") for text in probes):
         return None
+    texts = [*probes, *filled]
     for text in texts:
-        if not text.isdigit():
+        if _ONLY_WITH_A_POINT.fullmatch(text):
+            numbers.points.append(text)
+        elif not text.isdigit():
             with_point, with_comma = read(text, "."), read(text, ",")
             is_plain = text in column.numbers
             has_point, has_comma = bool(with_point or is_plain), bool(with_comma or COMMA_NUMBER.fullmatch(text))

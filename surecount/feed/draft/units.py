@@ -27,15 +27,16 @@ _MEASURE = (
     r"|tokens?|requests?|credits?|v?cpu|pcs|pieces?"
 )
 _UNIT = re.compile(rf"(?i)([\d,.]+[km]? ?)?({_MEASURE})([-/ _]({_MEASURE}|[shd]))*")
+_MOST_JUDGED = 200
 _SHORT_UNITS = {"b", "s", "h", "g", "l", "m", "t"}
 """Alone, they might be grades or sizes."""
 
 
 def varying(column: Column) -> list[str]:
-    """Return the currencies or units of a field, the commonest first, if it has several. Else the list is empty."""
+    """Return the commonest currencies or units of a field, if it has several. Else the list is empty."""
     if column.kind not in ("string", "int"):
         return []
-    texts = [text_of(value) for value, _ in column.counts.most_common()]
+    texts = [text_of(value) for value, _ in column.counts.most_common(_MOST_JUDGED)]
     texts = [text for text in texts if text.strip() and text not in NULL_WORDS]
     return texts if len(texts) > 1 and (_is_named_so(column) or _are_units(texts)) else []
 
@@ -58,7 +59,7 @@ def _are_units(texts: list[str]) -> bool:
     """Whether most of some different texts are known currencies or units."""
     known = 0
     others = 0
-    for text in map(str.strip, texts[:200]):
+    for text in map(str.strip, texts):
         if _CURRENCY.fullmatch(text) or (len(text) < 40 and _UNIT.fullmatch(text)):
             known += 1
         elif text.lower() not in _SHORT_UNITS:

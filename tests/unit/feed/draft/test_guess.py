@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import json
+import random
 import tomllib
 
 import pytest
 
 from surecount.errors import SurecountError
-from surecount.feed.draft import sample, text
+from surecount.feed.draft import event_time, sample, text
+from surecount.feed.draft.columns import Column, columns_of
 from surecount.feed.draft.guess import Wishes, guess
 from surecount.feed.send.reading import Reading
 from surecount.model import config
@@ -119,3 +121,34 @@ def test_only_short_windows_beside_a_bill_expire_and_stay_out_of_periods(drafted
     for aggregate in aggregates:
         assert aggregate.get("close", True) == ("keep" not in aggregate)
         assert (aggregate["key"], aggregate["zone"]) == (["customer"], "Europe/Berlin")
+
+
+def test_columns_have_the_values_of_records_of_any_shape():
+    chance = random.Random(1)
+    choices = [None, "a", "\ud800", True, [1], {}, {"x": "b"}, {"x": None, "y": {"z": "c"}}, *["plain"] * 8]
+    records = [{name: chance.choice(choices) for name in "ab"[: chance.choice([1, 2, 2, 2])]} for _ in range(1_200)]
+    expected = {}
+
+    def walk(value, parts, row):
+        if isinstance(value, dict):
+            for name, inner in value.items():
+                walk(inner, (*parts, name), row)
+        elif value is not None:
+            expected.setdefault(parts, []).append((row, list if isinstance(value, list) else value))
+
+    for row, record in enumerate(records, 2):
+        walk(record, (), row)
+    columns, total = columns_of([b"{", b"7", *(json.dumps(record).encode() for record in records)])
+    assert total == len(records)
+    assert {column.parts: [*column.by_row.items()] for column in columns} == expected
+
+
+@pytest.mark.parametrize("odd", ["7\n", "\u0667", "", "\ud800", "2024-02-30 10:00"])
+def test_many_values_are_read_like_a_few(odd):
+    numbers = [f"{number}.5e1" for number in range(300)]
+    assert [*Column(("n",), values=[*numbers, odd]).numbers] == numbers
+    times = {
+        f"2024-03-01 {minute // 60:02}:{minute % 60:02}": 1_709_251_200_000 + minute * 60_000 for minute in range(300)
+    }
+    [reading] = event_time.readings(Column(("t",), values=[*times, odd]), "UTC")
+    assert reading.ms == times
