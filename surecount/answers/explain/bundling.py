@@ -21,7 +21,17 @@ from surecount.answers.explain.collecting import Choice, Collector, Judges, TooM
 from surecount.answers.explain.judging import Batch, Form, Judge, VerdictColumns
 from surecount.answers.explain.reading import Moment
 from surecount.answers.explain.records import Position, Seen, Verdict
-from surecount.answers.explain.shelf import MAX_OFFSET, OFFSET_BITS, Alike, Bundle, Column, Shelf, grouped, joined
+from surecount.answers.explain.shelf import (
+    MAX_OFFSET,
+    OFFSET_BITS,
+    Alike,
+    Bundle,
+    Column,
+    Shelf,
+    compact,
+    grouped,
+    joined,
+)
 from surecount.audit.records.wide_ints import Ints, Mask, int64
 from surecount.history.dropped import KEPT, UNREAD
 from surecount.history.journal.entries import EventId, Origin, Recount, offsets
@@ -74,7 +84,8 @@ class Bundler(Collector):
         topic, places = messages[0].topic() or "", self._shelf.places
         role = _RAW * (topic in self._topics.raw) + _INPUT * (topic in self._topics.inputs)
         read = self._topics.origins_of(messages)
-        fits = np.array([0 <= offset < MAX_OFFSET for offset in read.stated_offsets], bool)
+        stated = compact(read.stated_offsets)
+        fits: Mask = (stated >= 0) & (stated < MAX_OFFSET)
         verdicts = [one.columns(batch, self._aggregate) for one in (judge, *self._recounts.values())]
         ids = verdicts[0].ids
         for of_judge in verdicts:
@@ -82,12 +93,11 @@ class Bundler(Collector):
             if of_judge.ids != ids:
                 fits &= [ours == theirs for ours, theirs in zip(ids, of_judge.ids, strict=True)]
         firsts = {source: places.first_of(source) for source in {*read.sources}}
-        stated = np.where(fits, np.array(read.stated_offsets, object), 0).astype(np.int64)
         columns: dict[Hashable, Column] = {
             "turn": turns,
             "role": np.full(len(ids), role, np.uint8),
             "position": places.first_of(("", topic, messages[0].partition() or 0)) + int64(read.offsets),
-            "origin": int64([*map(firsts.__getitem__, read.sources)]) + stated,
+            "origin": int64([*map(firsts.__getitem__, read.sources)]) + np.where(fits, stated, 0).astype(np.int64),
             "timestamp": int64(batch.timestamps),
             "watermark": int64(read.watermarks, null=0),
             "id": _hashes(ids),

@@ -33,7 +33,8 @@ from surecount.history.versions import NO_PAST, ConfigVersion, ConfigVersions, P
 from surecount.model.config import Pipeline
 from surecount.model.spec import MAIN_PATHWAY
 
-_OFFSET = f"{PREFIX}offset"
+_OFFSET, _WATERMARK = f"{PREFIX}offset", f"{PREFIX}watermark"
+_SOURCE = f"{PREFIX}pathway", f"{PREFIX}topic", f"{PREFIX}partition"
 MAX_RECORDS = 2_000_000
 """So many records are kept in memory."""
 
@@ -92,10 +93,21 @@ class Topics:
         if not self._states_origins(topic):
             return Origins(offsets, [self.origin_of(messages[0])[:3]] * len(messages), offsets, watermarks)
         headers = [*map(headers_of, messages)]
-        origins = [self._origin(message, topic, own) for message, own in zip(messages, headers, strict=True)]
+        found = Origins(offsets, [], [], watermarks)
+        # Few records differ in the headers of their source, so these are read once.
+        known: dict[tuple[object, ...], Source] = {}
+        for message, own in zip(messages, headers, strict=True):
+            texts, offset = tuple(map(own.get, _SOURCE)), _natural(own.get(_OFFSET))
+            if offset is None or (source := known.get(texts)) is None:
+                origin = self._origin(message, topic, own)
+                source, offset = origin[:3], origin.offset
+                if origin.topic != topic and topic not in self.relays:
+                    known[texts] = source
+            found.sources.append(source)
+            found.stated_offsets.append(offset)
         if topic == self.clean:
-            watermarks = [_number(own, "watermark") for own in headers]
-        return Origins(offsets, [one[:3] for one in origins], [one.offset for one in origins], watermarks)
+            watermarks[:] = [_natural(own.get(_WATERMARK)) or _number(own, "watermark") for own in headers]
+        return found
 
     def _states_origins(self, topic: str) -> bool:
         return topic in self.relays or topic not in self.raw
@@ -308,8 +320,12 @@ class Collector:
 
 def stated_offset(reject: Message) -> int:
     """The offset of a reject's record, or -1."""
-    text = headers_of(reject).get(_OFFSET)
-    return int(text) if isinstance(text, bytes) and text.isdigit() and len(text) < 19 else -1
+    offset = _natural(headers_of(reject).get(_OFFSET))
+    return -1 if offset is None else offset
+
+
+def _natural(text: str | bytes | None) -> int | None:
+    return int(text) if isinstance(text, bytes) and text.isdigit() and len(text) < 19 else None
 
 
 def _text(headers: Headers, name: str) -> str:

@@ -81,6 +81,8 @@ class EngineReader:
             else:
                 made.append((columns.rows + part.start, self._events(columns)))
                 rejected |= {one.row + part.start: one.reason for one in refused}
+        if len(made) == 1 and np.array_equal(made[0][0], np.arange(len(values))):  # each record is one event
+            return made[0][1]
         return Judged.of_transform(len(values), len(self.spec.aggregates), self._fields, made, rejected)
 
     def _decode(
@@ -101,7 +103,7 @@ class EngineReader:
         events.times = columns.time_ms
         for number, aggregate in enumerate(self.spec.aggregates):
             events.wanted[number] = columns.wanted.get(aggregate.name, True)
-        for field in self._fields:
+        for field in dict.fromkeys(self._fields):
             values = (column := columns.fields[field.column]).to_pylist()
             events.columns[field] = (
                 [None if one is None else int(one) for one in values] if column.type == WIDE else values

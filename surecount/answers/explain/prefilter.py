@@ -22,6 +22,7 @@ from surecount.model.spec import CloudEvents, Field, Spec
 
 _MOST = 64
 """To look for more needles takes longer than to parse."""
+_SAMPLE = 50
 _JSON_TYPES = {"string": str, "int": int}
 _SHORT_ESCAPE = re.compile(r'["\\/\x00-\x1f]')
 
@@ -92,7 +93,11 @@ def candidates(
             return False
         return False
 
-    return [row for row, value in enumerate(values) if not (tests and is_ruled_out(row, value))]
+    # Where a sample rules out none, as for a large customer, parsing all would save nothing.
+    sample = range(0, len(values), len(values) // _SAMPLE + 1)
+    if not (tests and any(is_ruled_out(row, values[row]) for row in sample)):
+        return [*range(len(values))]
+    return [row for row, value in enumerate(values) if not is_ruled_out(row, value)]
 
 
 def _as_structured(parsed: object, envelope: Envelope, how: CloudEvents) -> object:

@@ -13,6 +13,9 @@ Needle = bytes | tuple[str, bytes]
 Needles = frozenset[Needle] | None
 """A record may be wanted only if it has one of these. None if every record may be."""
 
+_FEW = 16
+"""Once more than one of so many records has a needle, it is faster to look into each."""
+
 
 def sift(messages: list[Message], needles: Needles) -> list[Message]:
     """The records that have a needle."""
@@ -29,12 +32,15 @@ def sift(messages: list[Message], needles: Needles) -> list[Message]:
         # To find one byte is many times faster, and most texts have no backslash.
         at = text.find(needle) if needle[:1] in text else -1
         while at >= 0:
+            if len(rows) * _FEW > len(values):
+                rows.update([row for row, value in enumerate(values) if needle in value])
+                break
             ends = ends or [*accumulate(map(len, values))]
             row = bisect_right(ends, at)
             if at + len(needle) <= ends[row]:
                 rows.add(row)
             at = text.find(needle, ends[row])
-    return [messages[row] for row in sorted(rows)]
+    return messages if len(rows) == len(messages) else [messages[row] for row in sorted(rows)]
 
 
 def _with_header(messages: list[Message], wanted: set[tuple[str, bytes]]) -> set[int]:
