@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Iterator, Mapping
+from contextlib import nullcontext
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Annotated, Any
@@ -11,6 +12,7 @@ from typing import Annotated, Any
 import typer
 from rich.status import Status
 
+from surecount._util.without_pandas import without_pandas
 from surecount._util.wording import amount, plural
 from surecount.cli.clocks import Clocks
 from surecount.cli.console import (
@@ -108,7 +110,7 @@ def void(
             "--json cannot ask for confirmation" if as_json else "there is no terminal to ask", _ADD_YES
         )
     cluster = Flink(flink_url(directory, flink))
-    with err.status("asking Flink") as status:
+    with err.status("asking Flink") as status, nullcontext() if loaded.source.functions else without_pandas():
         terminal = _Terminal(loaded, status, is_quiet=as_json, asks=asks)
         voiding = Voiding(
             loaded, cluster, history(loaded, cluster), timeout_s, dry_run, on_note=print_note,

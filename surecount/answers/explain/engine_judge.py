@@ -18,7 +18,7 @@ from surecount.audit.records.user_code import retried
 from surecount.cluster.kafka.reader import NoAnswerError
 from surecount.engine.decoding import decode
 from surecount.engine.decoding.rejected import reason_of
-from surecount.engine.fields.arrow_columns import WIDE
+from surecount.engine.fields.arrow_columns import WIDE, to_list
 from surecount.engine.fields.envelopes import Envelopes
 from surecount.engine.fields.scanning import scan
 from surecount.engine.windowing import window_bounds
@@ -104,11 +104,16 @@ class EngineReader:
         for number, aggregate in enumerate(self.spec.aggregates):
             events.wanted[number] = columns.wanted.get(aggregate.name, True)
         for field in dict.fromkeys(self._fields):
-            values = (column := columns.fields[field.column]).to_pylist()
-            events.columns[field] = (
-                [None if one is None else int(one) for one in values] if column.type == WIDE else values
-            )
+            events.columns[field] = _exact_values(columns.fields[field.column])
         return events
+
+
+def _exact_values(column: pa.Array) -> list[Any]:
+    if column.type == WIDE:
+        return [None if one is None else int(one) for one in column.to_pylist()]
+    if column.null_count and pa.types.is_floating(column.type):  # numpy has no None among doubles
+        return [*column.to_pylist()]
+    return to_list(column)
 
 
 def _as_columns(envelopes: Sequence[Envelope]) -> Envelopes:

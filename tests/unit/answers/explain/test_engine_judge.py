@@ -61,6 +61,16 @@ def event(**more):
     return json.dumps({"id": "e", "customer": "ada", "ts": T0, "amount": 5, **more}).encode()
 
 
+@pytest.mark.parametrize("kind", ["int", "float", "bool", "string"])
+def test_on_a_measured_field_that_some_records_lack(kind):
+    shop = pipeline(ids=False, latest=[{"field": "extra", "type": kind, "optional": True}])
+    value = {"int": 2**62 + 1, "float": 0.1, "bool": False, "string": "x"}[kind]
+    found = agreed(shop, [event(extra=value), event()], T0)
+    assert [f"'extra': {one!r}" in events[0] for one, (events, *_) in zip((value, None), found, strict=True)] == [
+        True
+    ] * 2
+
+
 def test_on_the_events_of_a_transform():
     source = {"transform": f"{test_parts.__name__}:twice", "fields": [{"field": "amount", "type": "int"}]}
     found = agreed(pipeline(ids=True, source=source, where=[]), [b"{", event(), event(id="f", amount=6)], T0 + 9 * HOUR)
