@@ -6,14 +6,16 @@ import json
 import math
 from base64 import b64encode
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
+from functools import lru_cache
 from itertools import islice
 from typing import Any, get_args
 
 from surecount._util.wording import plural
 from surecount.answers.explain.deadline import Deadline
 from surecount.answers.explain.inquiry import Proof
+from surecount.answers.explain.listing import in_order
 from surecount.answers.explain.records import Account, Event, Question, Traced
 from surecount.answers.explain.search import size
 from surecount.answers.explain.totals import Totals, shown
@@ -32,6 +34,9 @@ from surecount.model.spec import MAX_EVENT_TIME_MS, Field
 _WIRE_HEAD = 5
 _BOOLEANS = {"true": True, "false": False}
 
+IsListed = Callable[[str, str], bool]
+"""Chooses events by their account and its detail."""
+
 
 class TooSlowError(SurecountError):
     """The search has taken longer than it may."""
@@ -46,6 +51,8 @@ def explain(
     end: int,
     history: Mapping[str, Past] | None = None,
     limit: int | None = 100,
+    skipped: int = 0,
+    is_listed: IsListed | None = None,
     everything: bool = False,
     timeout_s: float | None = None,
     on_progress: Callable[[int, int], object] | None = None,
@@ -55,6 +62,7 @@ def explain(
     - ``key``: some or all key fields, with values or with their texts
     - ``history``: what the run ledger knows, by job. Without it, all records are judged by ``pipeline``.
     - ``limit``: list so many records. The totals are of all.
+    - ``skipped``: leave out so many records first. ``is_listed``: list only the records that it chooses.
     - ``everything``: read all offsets, and not only the likely ones
     - ``on_progress``: gets the offsets read so far, and those planned so far. It may raise to end the search.
 
@@ -79,7 +87,7 @@ def explain(
         except DeletedError:  # retention has moved meanwhile
             proof = trail.of_question(question, everything=everything)
     has_ledger = any(one.is_recorded for past in (history or {}).values() for one in past.versions)
-    return describe(pipeline, question, proof, limit=limit, has_ledger=has_ledger)
+    return describe(pipeline, question, proof, limit=limit, skipped=skipped, is_listed=is_listed, has_ledger=has_ledger)
 
 
 def plan_of(pipeline: Pipeline, name: str | None, history: Mapping[str, Past] | None = None) -> AggregatePlan:
@@ -118,7 +126,14 @@ def _key_value(field: Field, value: Any) -> Any:
 
 
 def describe(
-    pipeline: Pipeline, question: Question, proof: Proof, *, limit: int | None = None, has_ledger: bool = True
+    pipeline: Pipeline,
+    question: Question,
+    proof: Proof,
+    *,
+    limit: int | None = None,
+    skipped: int = 0,
+    is_listed: IsListed | None = None,
+    has_ledger: bool = True,
 ) -> dict[str, Any]:
     """The JSON object of an answer."""
     found, plans = proof.balance, proof.plans or [plan_of(pipeline, question.aggregate)]
@@ -126,7 +141,7 @@ def describe(
     accounts = Counter[Account]()
     for event in (event for record in proof.bundled for event in record.events):
         accounts[event.account] += event.count
-    rows = islice(((record, event) for record in proof.records(limit) for event in record.events), limit)
+    rows, more = _page(proof, skipped, limit, is_listed)
     read_value = _value_reader(pipeline)
     records = [_record(record, event, read_value(record)) for record, event in rows]
     is_one_open = len({(event.key, event.start) for event in found.open}) <= 1
@@ -153,7 +168,7 @@ def describe(
         "open": Totals(*plans).add_all(found.open).written(with_distinct=is_one_open),
         "accounts": {account: accounts[account] for account in get_args(Account) if account in accounts},
         "records": records,
-        "more": accounts.total() - len(records),
+        "more": more,
         "differences": [
             {"key": dict(zip(names, key, strict=False)), "start": _time(start)}
             | {"figure": figure, "written": written, "listed": listed}
@@ -180,6 +195,21 @@ def describe(
     }
 
 
+def _page(
+    proof: Proof, skipped: int, limit: int | None, is_listed: IsListed | None
+) -> tuple[Iterator[tuple[Traced, Event]], int]:
+    """The listed events with their records, and how many follow. Only the bundles of these are taken apart."""
+
+    def events_of(record: Traced) -> list[Event]:
+        return [event for event in record.events if is_listed is None or is_listed(event.account, event.detail)]
+
+    end = None if limit is None else skipped + limit
+    chosen = [record for record in proof.bundled if events_of(record)]
+    total = sum(event.count for record in chosen for event in events_of(record))
+    rows = islice(((record, event) for record in in_order(chosen, end) for event in events_of(record)), skipped, end)
+    return rows, 0 if end is None else max(0, total - end)
+
+
 def _notes(proof: Proof, accounts: Counter[Any], *, has_ledger: bool) -> Iterable[str]:
     found = proof.balance
     if proof.verdict == "differs" and not has_ledger:
@@ -200,6 +230,7 @@ def _notes(proof: Proof, accounts: Counter[Any], *, has_ledger: bool) -> Iterabl
         )
 
 
+@lru_cache(maxsize=256)
 def _time(ms: int) -> str:
     return format_rfc3339(min(ms, MAX_EVENT_TIME_MS + 1))
 

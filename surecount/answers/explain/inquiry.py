@@ -64,9 +64,9 @@ class Proof:
     deleted_until: Mapping[str, int] = field(default_factory=dict)
     periods: Sequence[str] = ()
 
-    def records(self, limit: int | None = None) -> list[Traced]:
-        """The first so many records, by event time and origin."""
-        return in_order(self.bundled, limit)
+    def records(self) -> list[Traced]:
+        """Each record, by event time and origin."""
+        return [*in_order(self.bundled)]
 
 
 class Inquiry:

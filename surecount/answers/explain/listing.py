@@ -3,21 +3,31 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from heapq import merge
+from itertools import islice
 
 import numpy as np
 
 from surecount.answers.explain.records import Event, Traced
 from surecount.answers.explain.shelf import MAX_OFFSET, Content, Shelf, grouped, joined
 from surecount.audit.records.wide_ints import Ints
-from surecount.history.journal.entries import EventId
+from surecount.history.journal.entries import EventId, Origin
+
+_PARTS = 16
+_SMALLEST_PART = 10_000
+"""Bundles are taken apart in parts, each of which may have to unpack the whole shelf. So the parts are few."""
 
 
-def in_order(records: Sequence[Traced], limit: int | None = None) -> list[Traced]:
+def in_order(records: Sequence[Traced], limit: int | None = None) -> Iterator[Traced]:
     """The first so many records by event time and origin, each for itself."""
-    listed = [record for record in records if record.bundle is None]
-    if bundled := [record for record in records if record.bundle is not None]:
-        listed += _each(bundled if limit is None else _earliest(bundled, limit))
-    return sorted(listed, key=lambda record: (record.event_time, record.origin))[:limit]
+    alone = sorted((record for record in records if record.bundle is None), key=_rank)
+    parts = _earliest([record for record in records if record.bundle is not None], limit)
+    unbundled = (record for part in parts for record in sorted(_each(part), key=_rank))
+    return islice(merge(alone, unbundled, key=_rank), limit)
+
+
+def _rank(record: Traced) -> tuple[int | None, Origin]:
+    return record.event_time, record.origin
 
 
 def ids_of(records: Sequence[Traced]) -> set[EventId]:
@@ -42,16 +52,21 @@ def _times(record: Traced) -> Ints:
     return times
 
 
-def _earliest(bundled: Sequence[Traced], limit: int) -> list[Traced]:
-    """The parts of some bundles that have their first so many records."""
+def _earliest(bundled: Sequence[Traced], limit: int | None) -> Iterator[list[Traced]]:
+    """The first so many records of some bundles, in consecutive parts that are still bundled."""
+    if not bundled:
+        return
     sizes = [record.count for record in bundled]
     ranks = {source: rank for rank, source in enumerate(sorted({record.origin[:3] for record in bundled}))}
     sources = np.repeat([ranks[record.origin[:3]] for record in bundled], sizes)
     offsets = joined(shelf["origin"][first] & MAX_OFFSET for shelf, first, _ in map(_rows, bundled))
     chosen = np.lexsort((offsets, sources, joined(map(_times, bundled))))[:limit]
     begins = np.cumsum([0, *sizes])
-    owners = np.searchsorted(begins, chosen, "right") - 1
-    return [bundled[owners[some[0]]].only(chosen[some] - begins[owners[some[0]]]) for some in grouped(owners)]
+    step = max(_SMALLEST_PART, len(chosen) // _PARTS + 1)
+    for first in range(0, len(chosen), step):
+        part = chosen[first : first + step]
+        owners = np.searchsorted(begins, part, "right") - 1
+        yield [bundled[owners[some[0]]].only(part[some] - begins[owners[some[0]]]) for some in grouped(owners)]
 
 
 def _each(bundled: Sequence[Traced]) -> Iterator[Traced]:

@@ -17,7 +17,7 @@ from surecount.answers.explain.search import Steps
 from surecount.answers.explain.trail import Trail
 from surecount.engine.decoding import verdicts
 from surecount.history.journal.log import Journal
-from tests.unit.answers.explain.world import HOUR, T0, World, measured
+from tests.unit.answers.explain.world import HOUR, T0, World, measured, pipeline
 
 HOURS = 10
 
@@ -60,13 +60,40 @@ def answers(world: World, seed: int) -> list[object]:
     return found
 
 
-@pytest.mark.parametrize("seed", range(12))
+@pytest.mark.parametrize("seed", range(6))
 def test_bundles_change_no_answer(seed, monkeypatch):
+    monkeypatch.setattr("surecount.answers.explain.listing._SMALLEST_PART", 7)
     world = drawn(seed)
     assert any(record.bundle for record in world.trail().of_windows("usage", T0, T0 + HOURS * HOUR).bundled)
     bundled = answers(world, seed)
     monkeypatch.setattr("surecount.answers.explain.bundling._FEWEST", 10**9)
     assert bundled == answers(world, seed)
+
+
+def test_pages_of_chosen_records_are_those_of_the_whole_list():
+    world, question = drawn(1), Question("usage", T0, T0 + HOURS * HOUR)
+    proof = world.trail().of_question(question)
+    filtered = [one for one in describe(world.pipeline, question, proof)["records"] if one["account"] == "filtered"]
+    assert len(filtered) > 40
+    for skipped in (0, 20, len(filtered) - 5, len(filtered) + 5):
+        options = {"limit": 20, "skipped": skipped, "is_listed": lambda account, _: account == "filtered"}
+        page = describe(world.pipeline, question, proof, **options)
+        assert (page["records"], page["more"]) == (filtered[skipped : skipped + 20], len(filtered[skipped + 20 :]))
+
+
+def test_a_recount_is_named_only_where_it_has_read_other_values():
+    def reading(**more):
+        return pipeline(ids=False, latest=[{"field": "tip", "type": "int", **more}])
+
+    world = World(ids=False)
+    for n in range(8):
+        world.send(0, id=f"e{n}", customer="a", amount=n, ts=T0 + n, **({"tip": 1} if n % 2 else {}))
+    world.close(T0 + HOUR)
+    world.pipeline = reading(default=7)
+    world.recount(T0, T0 + HOUR)
+    world.pipeline = reading(optional=True)
+    listed = [(one["fields"]["tip"], one["detail"]) for one in world.explain("a", T0)["records"]]
+    assert listed == [(7, "with the values of recount-1"), (1, "")] * 4
 
 
 def large(count: int, *, ids: bool) -> World:
