@@ -47,6 +47,7 @@ SOURCES = {
     "ingest": IDS + 'deduplicate = "ingest"\nwhere = [{ field = "tokens", min = 0 }]',
     "filter": IDS + 'where = [{ field = "tokens", min = 0 }]',
     "transform": IDS + 'transform = "parts:twice"\nfields = [{ field = "tokens", type = "int" }]',
+    "cloudevents": 'format = "cloudevents"\nevent_id = "id"',
     "pathways": '[[source.pathway]]\nname = "spare"\ntopics = ["shop.spare"]',
 }
 TWICE = """
@@ -64,6 +65,7 @@ def lines(seed):
     draw, events = random.Random(seed), []
     for number in range(150):
         event = {
+            "specversion": "1.0",
             "id": f"e{number}",
             "time": f"2026-0{draw.randint(2, 3)}-0{draw.randint(1, 2)}T{draw.randint(10, 23)}:30:00Z",
             "customer": draw.choice(["acme", "Zoë", "", None, 'a "b"']),

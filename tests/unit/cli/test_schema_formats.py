@@ -93,10 +93,19 @@ def test_a_replay_reads_exact_event_ids_or_stops(monkeypatch: pytest.MonkeyPatch
         EventIds(spec).of(rejects)
 
 
-def test_run_refuses_a_file_that_does_not_fit_before_it_starts_a_stack(tmp_path: Path) -> None:
+@pytest.mark.parametrize("kind", SCHEMAS)
+def test_run_counts_a_file_in_the_format_of_a_schema_file(tmp_path: Path, kind: str) -> None:
+    file, records = written(tmp_path, kind), tmp_path / "sales.jsonl"
+    records.write_text("".join(json.dumps({"at": NOW, "n": n}) + "\n" for n in (2, 3)))
+    output = json.loads(invoke("run", file, records, "--schema", tmp_path / "sale.schema", "--json"))
+    assert [(row["count"], row["sum"]) for row in output["results"]["a"]] == [(2, {"n": 5})]
+
+
+@pytest.mark.parametrize("options", [[], ["--stack"]])
+def test_run_refuses_a_file_that_does_not_fit(tmp_path: Path, options: list[str]) -> None:
     file, records = written(tmp_path, "avro"), tmp_path / "sales.csv"
     records.write_text(f"at,n\n{NOW},1\n{NOW},1.5\n")
-    assert "record 2 does not fit" in refusal("run", file, records, "--schema", tmp_path / "sale.schema")
+    assert "record 2 does not fit" in refusal("run", file, records, "--schema", tmp_path / "sale.schema", *options)
 
 
 def test_earlier_runs_are_audited_with_the_present_registry() -> None:
