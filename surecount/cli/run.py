@@ -193,12 +193,12 @@ def _values(form: Form, encoder: Encoder | None) -> Iterator[bytes]:
     for number, line in enumerate(form.checking_encoding(form.lines()), 1):
         if not line or not line.strip(BLANK):
             continue
-        try:
-            if encoder is not None:
+        if encoder is not None:
+            try:
                 encoder.body(line)
-        except MisfitError as error:
-            where = f"{form.name}, {'line' if form.is_plain else 'record'} {number:,}"
-            raise SurecountError(f"{where} does not fit {encoder.name}: {error.message}", error.hint) from error
+            except MisfitError as error:
+                where = f"{form.name}, {'line' if form.is_plain else 'record'} {number:,}"
+                raise SurecountError(f"{where} does not fit {encoder.name}: {error.message}", error.hint) from error
         yield value_of(line)
 
 
