@@ -4,38 +4,26 @@ from __future__ import annotations
 
 import json
 import math
-from base64 import b64encode
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Mapping
-from contextlib import suppress
-from functools import lru_cache
-from itertools import islice
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any, get_args
 
 from surecount._util.wording import plural
 from surecount.answers.explain.deadline import Deadline
 from surecount.answers.explain.inquiry import Proof
-from surecount.answers.explain.listing import in_order
-from surecount.answers.explain.records import Account, Event, Question, Traced
+from surecount.answers.explain.listed import IsListed, Listed, time_text
+from surecount.answers.explain.records import Account, Question
 from surecount.answers.explain.search import size
-from surecount.answers.explain.totals import Totals, shown
+from surecount.answers.explain.totals import Totals
 from surecount.answers.explain.trail import Trail
 from surecount.audit.records.plans import AggregatePlan, plan
-from surecount.audit.records.rules import Envelope
-from surecount.audit.records.times import format_rfc3339
-from surecount.audit.records.truth import Truth
 from surecount.cluster.kafka.reader import DeletedError
 from surecount.errors import SurecountError
 from surecount.history.versions import Past
 from surecount.model.config import Pipeline
-from surecount.model.registry.schemas import HEADER
-from surecount.model.spec import MAX_EVENT_TIME_MS, Field
+from surecount.model.spec import Field
 
-_WIRE_HEAD = 5
 _BOOLEANS = {"true": True, "false": False}
-
-IsListed = Callable[[str, str], bool]
-"""Chooses events by their account and its detail."""
 
 
 class TooSlowError(SurecountError):
@@ -141,9 +129,7 @@ def describe(
     accounts = Counter[Account]()
     for event in (event for record in proof.bundled for event in record.events):
         accounts[event.account] += event.count
-    rows, more = _page(proof, skipped, limit, is_listed)
-    read_value = _value_reader(pipeline)
-    records = [_record(record, event, read_value(record)) for record, event in rows]
+    records = Listed(pipeline, proof.bundled, skipped, limit, is_listed)
     is_one_open = len({(event.key, event.start) for event in found.open}) <= 1
     read, total = size(proof.read), size(proof.bounds)
 
@@ -159,24 +145,24 @@ def describe(
         "pipeline": pipeline.name,
         "aggregate": question.aggregate,
         "key": {name: next(iter(values)) for name, values in question.allowed.items()},
-        "from": _time(question.begin),
-        "to": _time(question.end),
+        "from": time_text(question.begin),
+        "to": time_text(question.end),
         "verdict": proof.verdict,
         "summary": proof.why,
         "written": together(found.written),
         "listed": together(found.listed),
         "open": Totals(*plans).add_all(found.open).written(with_distinct=is_one_open),
         "accounts": {account: accounts[account] for account in get_args(Account) if account in accounts},
-        "records": records,
-        "more": more,
+        "records": [*records],
+        "more": records.more,
         "differences": [
-            {"key": dict(zip(names, key, strict=False)), "start": _time(start)}
+            {"key": dict(zip(names, key, strict=False)), "start": time_text(start)}
             | {"figure": figure, "written": written, "listed": listed}
             for (key, start), figure, written, listed in found.differences
         ],
         "deleted": [
             {"topic": gap.topic, "partition": gap.partition, "before": gap.end}
-            | ({"until": _time(proof.deleted_until[gap.topic])} if gap.topic in proof.deleted_until else {})
+            | ({"until": time_text(proof.deleted_until[gap.topic])} if gap.topic in proof.deleted_until else {})
             for gap in proof.deleted
         ],
         "periods": [*proof.periods],
@@ -193,21 +179,6 @@ def describe(
         },
         "notes": [*proof.notes, *_notes(proof, accounts, has_ledger=has_ledger)],
     }
-
-
-def _page(
-    proof: Proof, skipped: int, limit: int | None, is_listed: IsListed | None
-) -> tuple[Iterator[tuple[Traced, Event]], int]:
-    """The listed events with their records, and how many follow. Only the bundles of these are taken apart."""
-
-    def events_of(record: Traced) -> list[Event]:
-        return [event for event in record.events if is_listed is None or is_listed(event.account, event.detail)]
-
-    end = None if limit is None else skipped + limit
-    chosen = [record for record in proof.bundled if events_of(record)]
-    total = sum(event.count for record in chosen for event in events_of(record))
-    rows = islice(((record, event) for record in in_order(chosen, end) for event in events_of(record)), skipped, end)
-    return rows, 0 if end is None else max(0, total - end)
 
 
 def _notes(proof: Proof, accounts: Counter[Any], *, has_ledger: bool) -> Iterable[str]:
@@ -228,59 +199,6 @@ def _notes(proof: Proof, accounts: Counter[Any], *, has_ledger: bool) -> Iterabl
             f"rejects among the offsets read whose key or event time cannot be read: {proof.unreadable:,}; "
             "`surecount rejects list` shows them"
         )
-
-
-@lru_cache(maxsize=256)
-def _time(ms: int) -> str:
-    return format_rfc3339(min(ms, MAX_EVENT_TIME_MS + 1))
-
-
-def _record(record: Traced, event: Event, value: Any) -> dict[str, Any]:
-    fields, event_id = {one.field.name: one.field for one in event.plan.measures}, record.event_id
-    is_one_text = event_id is None or len(event_id) == 1
-    return {
-        "topic": record.origin.topic,
-        "partition": record.origin.partition,
-        "offset": record.origin.offset,
-        "pathway": record.origin.pathway,
-        "time": _time(event.time),
-        "event_id": event_id and event_id[0] if is_one_text else json.dumps(event_id, separators=(",", ":")),
-        "key": {field.name: part for field, part in zip(event.plan.keys, event.key, strict=True)},
-        "start": _time(event.start),
-        "account": event.account,
-        "detail": event.detail,
-        "fields": {name: shown(fields[name], exact) for name, exact in event.values.items()},
-        "value": value,
-    }
-
-
-def _finite(text: str) -> float:
-    if not math.isfinite(number := float(text)):
-        raise ValueError(text)
-    return number
-
-
-def _value_reader(pipeline: Pipeline) -> Callable[[Traced], Any]:
-    """Make a function that gives a record's value as JSON: its document, or else its text, or else its bytes."""
-    written = pipeline.spec().format
-    truth = Truth(pipeline, spec=pipeline.spec()) if written.kind in ("avro", "protobuf") else None
-    head = _WIRE_HEAD if written.kind == "json-schema" and written.registry else 0
-    decode = json.JSONDecoder(parse_float=_finite, parse_constant=_finite).decode
-
-    def read(record: Traced) -> Any:
-        if (value := record.value) is None:
-            return None
-        envelope = Envelope(headers={HEADER: record.schema_header}, topic=record.origin.topic)
-        with suppress(ValueError, RecursionError):
-            if truth is None:
-                return decode(value[0 if record.schema_header else head :].decode("utf-8-sig"))
-            if not isinstance(document := truth.documents([value], [envelope])[0], str):
-                return decode(json.dumps(document, default=str))
-        with suppress(UnicodeDecodeError):
-            return value.decode()
-        return {"base64": b64encode(value).decode()}
-
-    return read
 
 
 def to_json(answer: Mapping[str, Any]) -> bytes:
