@@ -13,24 +13,18 @@ from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import Any, Self
+from typing import Self
 
-import httptools
 import uvicorn
 import uvloop
-from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
 
+from surecount._util.http_connections import Connection, Seats
 from surecount.errors import SurecountError
 
 LOCAL = ("127.0.0.1", "localhost", "::1")
 """Hosts whose addresses only this machine reaches."""
-REQUEST_S = 60.0
-"""A client has this time for a whole request, and after it connects."""
-HEAD_BYTES = 64 << 10
-"""The largest head of a request."""
 _IDLE_S = 75
 _CLOSING_S = 5
-_BUSY = b"HTTP/1.1 503 Service Unavailable\r\nretry-after: 5\r\ncontent-length: 0\r\nconnection: close\r\n\r\n"
 
 
 @dataclass(frozen=True)
@@ -140,7 +134,7 @@ class Server:
     """Serves an application in a thread, as a context manager."""
 
     def __init__(self, app: Callable[..., Awaitable[None]], listeners: list[Listener], max_connections: int) -> None:
-        protocol = type("Protocol", (_Protocol,), {"most": max_connections})
+        protocol = type("Protocol", (Connection,), {"seats": Seats(max_connections)})
         self._listeners = listeners
         self._servers = [
             _RestingServer(
@@ -171,104 +165,3 @@ class Server:
         self._thread.join()
         for one in self._listeners:
             one.socket.close()
-
-
-class _Protocol(HttpToolsProtocol):
-    """uvicorn's protocol, with limits on connections, on heads, and on the time of a request.
-
-    It also declines offers of another protocol, which Java's default client makes. httptools ends such a request at
-    its head, so the application would see an empty body.
-    """
-
-    most = 0
-
-    def __init__(self, *arguments: Any, **named: Any) -> None:
-        super().__init__(*arguments, **named)
-        self._deadline: asyncio.TimerHandle | None = None
-        self._is_in_head = False
-        self._head_bytes = 0
-        """The bytes since the last part of a body or the end of a head. They belong to a head, or to trailers."""
-
-    def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
-        """Refuse the connection if there are too many."""
-        super().connection_made(transport)
-        self._expect(self.loop)
-        if len(self.connections) > self.most:
-            transport.write(_BUSY)
-            transport.close()
-
-    def connection_lost(self, exc: Exception | None) -> None:
-        """Forget the connection."""
-        self._is_whole()
-        super().connection_lost(exc)
-
-    def data_received(self, data: bytes | memoryview) -> None:
-        """Parse what has arrived. Close the connection if it is not HTTP/1, or if a head becomes too large."""
-        self._unset_keepalive_if_required()
-        self._head_bytes += len(data)
-        rest = memoryview(data)
-        try:
-            while rest:
-                try:
-                    self.parser.feed_data(rest)
-                    break
-                except httptools.HttpParserUpgrade as offer:
-                    rest = rest[offer.args[0] :]
-                    self._decline_upgrade()
-        except (httptools.HttpParserError, httptools.HttpParserUpgrade):  # CONNECT remains an upgrade
-            if self.cycle is not None:
-                # The client takes the 400 for the answer to its last request, whose length may have been wrong.
-                self.cycle.disconnected = True
-            self.send_400_response("The request is not valid HTTP/1.1.")
-        # Only now: the data may have held the end of the head, and a large body after it.
-        if self._head_bytes > HEAD_BYTES:
-            self.transport.abort()
-
-    def _decline_upgrade(self) -> None:
-        """Parse the head again without its offer, with a parser that then expects the body."""
-        method, version = self.parser.get_method(), self.parser.get_http_version().encode()
-        lines = [b"%s %s HTTP/%s" % (method, self.url, version)]
-        lines += [b"%s: %s" % header for header in self.headers if header[0] != b"upgrade"]
-        self.parser = httptools.HttpRequestParser(self)
-        self.parser.set_dangerous_leniencies(lenient_data_after_close=True)  # as uvicorn does
-        self.parser.feed_data(b"\r\n".join(lines) + b"\r\n\r\n")
-
-    def on_message_begin(self) -> None:
-        """Begin a request."""
-        self._expect(self.loop)
-        self._is_in_head = True
-        super().on_message_begin()
-
-    def on_header(self, name: bytes, value: bytes) -> None:
-        """Keep a header, but no trailer."""
-        if self._is_in_head:
-            super().on_header(name, value)
-
-    def on_headers_complete(self) -> None:
-        """End the head, and start the application."""
-        self._is_in_head, self._head_bytes = False, 0
-        if not self.parser.should_upgrade():
-            super().on_headers_complete()
-
-    def on_body(self, body: bytes) -> None:
-        """Pass on a part of the body."""
-        self._head_bytes = 0
-        super().on_body(body)
-
-    def on_message_complete(self) -> None:
-        """Note that the request is whole."""
-        if self.parser.should_upgrade():
-            return
-        self._is_whole()
-        if self.cycle.response_complete:
-            self._expect(self.loop)  # a body that came after the answer has cancelled uvicorn's idle timeout
-        super().on_message_complete()
-
-    def _expect(self, loop: asyncio.AbstractEventLoop) -> None:
-        if self._deadline is None:
-            self._deadline = loop.call_later(REQUEST_S, self.transport.abort)
-
-    def _is_whole(self) -> None:
-        if self._deadline is not None:
-            self._deadline.cancel()
-            self._deadline = None

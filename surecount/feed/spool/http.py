@@ -17,6 +17,7 @@ import orjson
 
 from surecount._util import clock
 from surecount._util.hosts import is_this_machine
+from surecount._util.lag import Lag
 from surecount.errors import SurecountError
 from surecount.feed.spool.cloudevents import binary_attributes
 from surecount.feed.spool.compression import decompress
@@ -40,6 +41,8 @@ MEMORY_BYTES = 64 << 20
 """The memory of all requests that are read or written at a time."""
 _LARGE_BYTES = 128 << 10
 """Larger requests, and compressed ones, are read in a thread, so that others need not wait."""
+_LOOK_S = 0.5
+"""How often a request that waits for its body looks whether it has to give way."""
 _RETRY_S = 5
 _HEALTH = "/healthz"
 """Needs no token."""
@@ -117,20 +120,32 @@ class Application:
             raise self._too_large()
         parts: list[bytes] = []
         size = 0
-        while True:
-            message = await receive()
-            if message["type"] == "http.disconnect":
-                raise _GoneError
-            more: bytes = message["body"]
-            share.take(len(more))
-            parts.append(more)
-            size += len(more)
-            if size > self._max_request:
-                raise self._too_large()
-            if not message["more_body"]:
-                if size != int(headers.get(b"content-length", size)):
-                    raise RequestError("the body was not read whole", status=503, after_s=1)
-                return b"".join(parts)
+        message, lag = await receive(), Lag()
+        try:
+            while message["type"] != "http.disconnect":
+                more: bytes = message["body"]
+                share.take(len(more))
+                parts.append(more)
+                size += len(more)
+                if size > self._max_request:
+                    raise self._too_large()
+                if not message["more_body"]:
+                    if size != int(headers.get(b"content-length", size)):
+                        raise RequestError("the body was not read whole", status=503, after_s=1)
+                    return b"".join(parts)
+                lag.note(len(more))
+                message = await self._next_part(receive, lag)
+            raise _GoneError
+        finally:
+            parts.clear()  # an error's traceback would keep them while the client is refused
+
+    async def _next_part(self, receive: Receive, lag: Lag) -> Message:
+        """Wait for more of a body. Raises RequestError if the client stalls while others may need its memory."""
+        while not (self._memory.is_short and lag.is_stalled()):
+            with suppress(TimeoutError):
+                async with asyncio.timeout(_LOOK_S):
+                    return await receive()
+        raise RequestError("the body came too slowly, and other requests need its memory", status=503, after_s=1)
 
     def _too_large(self) -> RequestError:
         return RequestError(

@@ -113,6 +113,11 @@ class Memory:
         self.most = most
         self.used = 0
 
+    @property
+    def is_short(self) -> bool:
+        """Whether the largest request may not fit. That has at most half of the memory."""
+        return 2 * self.used > self.most
+
 
 class Share:
     """A request's part of the memory, until the end of the block."""
@@ -124,9 +129,13 @@ class Share:
         """Take memory. Raises RequestError if too much is used."""
         # Two threads call this. It needs no lock while it has no call or loop: CPython switches threads only there.
         if self._memory.used + size > self._memory.most:
-            raise RequestError("the spool is busy with other requests", status=503, after_s=1)
+            raise self._busy()
         self._memory.used += size
         self._size += size
+
+    def _busy(self) -> RequestError:
+        limit = f"all together may have {self._memory.most:,} bytes"
+        return RequestError(f"the spool is busy with other requests: {limit}", status=503, after_s=1)
 
     def __enter__(self) -> Self:
         return self

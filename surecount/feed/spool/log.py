@@ -211,7 +211,7 @@ class Log:
         data = b"".join(parts)
         try:
             if shutil.disk_usage(self.folder.path).free < RESERVE_BYTES + len(data):
-                raise OSError(ENOSPC, "the disk is nearly full")
+                raise OSError(ENOSPC, f"the disk is nearly full, and the spool leaves {RESERVE_BYTES >> 20} MiB free")
             _write_all(self._file, data)
         except OSError as error:
             os.ftruncate(self._file, segment.size)

@@ -12,11 +12,12 @@ from contextlib import suppress
 from functools import partial
 from http.client import HTTPConnection, HTTPException, HTTPSConnection
 from pathlib import Path
+from select import select
 from typing import Any
 
 import pytest
 
-from surecount._util import http_server
+from surecount._util import http_connections, http_server, lag
 from surecount._util.http_server import Server, listen
 from surecount._util.waiting import wait_until
 from surecount.feed.spool import http as module
@@ -168,7 +169,7 @@ def test_a_client_that_goes_away_leaves_nothing(serve: Serve) -> None:
     [b"", b"POST /events HTTP/1.1\r\nho", b"POST /events HTTP/1.1\r\nhost: localhost\r\ncontent-length: 9\r\n\r\nx"],
 )
 def test_a_slow_client_is_cut_off(serve: Serve, monkeypatch: pytest.MonkeyPatch, begun: bytes) -> None:
-    monkeypatch.setattr(http_server, "REQUEST_S", 0.3)
+    monkeypatch.setattr(http_connections, "REQUEST_S", 0.3)
     with serve() as served, served.connect() as connection:
         connection.sendall(begun)
         with suppress(ConnectionResetError):
@@ -183,7 +184,8 @@ def test_an_endless_head_is_cut_off(serve: Serve) -> None:
                 connection.sendall(b"h%d: %s\r\n" % (number, b"x" * 1_000))
 
 
-def test_there_is_a_limit_on_connections(serve: Serve) -> None:
+def test_there_is_a_limit_on_connections(serve: Serve, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(lag, "STALL_S", 600)
     with serve("max_connections = 2") as served:
         with served.connect(), served.connect(), served.connect() as third:
             assert third.recv(1_000).startswith(b"HTTP/1.1 503")
@@ -209,6 +211,7 @@ def test_requests_may_be_sent_without_waiting_for_answers(serve: Serve) -> None:
 
 def test_memory_is_limited_for_all_requests_together(serve: Serve, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "MEMORY_BYTES", 1_000)
+    monkeypatch.setattr(lag, "STALL_S", 600)
     with serve('max_request = "1 KiB"') as served, served.connect() as slow:
         slow.sendall(b"POST /events HTTP/1.1\r\nhost: localhost\r\ncontent-length: 1024\r\n\r\n" + b"x" * 1_023)
         wait_until(lambda: served.app._memory.used >= 1_023, 30, "a slow request")
@@ -218,6 +221,24 @@ def test_memory_is_limited_for_all_requests_together(serve: Serve, monkeypatch: 
             wait_until(lambda: served.app._memory.used >= 2_046, 30, "two slow requests")
             response = served.send(b"y" * 100)
             assert (response.status, response.headers["retry-after"]) == (503, "1")
+            assert b"2,048 bytes" in response.content
+
+
+def test_a_stalled_upload_gives_way_only_while_memory_is_short(serve: Serve, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(module, "MEMORY_BYTES", 1_000)
+    monkeypatch.setattr(lag, "STALL_S", 0.05)
+    begun = b"POST /events HTTP/1.1\r\nhost: localhost\r\ncontent-length: 1024\r\n\r\n" + b"x" * 1_023
+    with serve('max_request = "1 KiB"') as served, served.connect() as first, served.connect() as second:
+        first.sendall(begun)
+        second.sendall(begun)
+        [refused], _, _ = select([first, second], [], [], 30)
+        assert refused.recv(1_000).startswith(b"HTTP/1.1 503")
+        assert served.app._memory.used == 1_023
+        kept = second if refused is first else first
+        kept.sendall(b"y")
+        assert kept.recv(1_000).startswith(b"HTTP/1.1 200")
+        assert served.send(b"z" * 1_024).status == 200
+        assert served.values() == [b"x" * 1_023 + b"y", b"z" * 1_024]
 
 
 def test_requests_that_are_begun_are_answered_at_the_end(serve: Serve) -> None:
