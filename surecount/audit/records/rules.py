@@ -8,8 +8,10 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from functools import cached_property, lru_cache
-from itertools import accumulate, chain
+from itertools import chain
 from typing import TYPE_CHECKING, Any, NamedTuple
+
+import numpy as np
 
 from surecount.audit.records import reasons
 from surecount.audit.records.conditions import failure
@@ -28,8 +30,11 @@ BYTE_ORDER_MARK = b"\xef\xbb\xbf"
 MISSING = object()
 
 Parts = tuple[str | int, ...]
-_STRING = re.compile(r'"(?:[^"\\]|\\.)*(?:"|\\?\Z)', re.DOTALL)
-_STEP = {"{": 1, "[": 1, "}": -1, "]": -1}
+_STRING = re.compile(rb'"[^"\\]*+(?:\\.[^"\\]*+)*+(?:"|\\?\Z)', re.DOTALL)
+_MARKS = b'{[}]"'
+_STEPS = bytes.maketrans(_MARKS, np.array([1, 1, -1, -1, 0], np.int8).tobytes())
+_NO_MARKS = bytes(range(256)).translate(None, _MARKS)
+_MARKS_AT_ONCE = 1 << 16
 
 
 class Row(NamedTuple):
@@ -142,7 +147,7 @@ class Reader:
         if not value.strip(WHITE_SPACE.encode()):
             raise RejectedError(reasons.EMPTY)
         text = _text(value)
-        if is_too_deep(text):
+        if is_too_deep(value):
             raise RejectedError(reasons.NESTING_TOO_DEEP)
         document = parse(text)
         if document is None:
@@ -206,11 +211,23 @@ def first_present(own: object, of_aliases: Iterable[object], kind: ValueType) ->
     return own
 
 
-def is_too_deep(text: str) -> bool:
+def is_too_deep(text: bytes) -> bool:
     """Whether a text, JSON or not, has more than ``MAX_DEPTH`` arrays and objects open at once."""
-    if text.count("{") + text.count("[") <= MAX_DEPTH:
+    if text.count(b"{") + text.count(b"[") <= MAX_DEPTH:
         return False
-    return max(accumulate(_STEP.get(character, 0) for character in _STRING.sub("", text))) > MAX_DEPTH
+    # Without an escaped quote, the quotes alone tell where strings are.
+    if b'\\"' in text:
+        text = _STRING.sub(b"", text)
+    steps = np.frombuffer(text.translate(_STEPS, _NO_MARKS), np.int8)
+    depth, is_in_string = 0, False
+    for at in range(0, len(steps), _MARKS_AT_ONCE):
+        some = steps[at : at + _MARKS_AT_ONCE]
+        in_string = np.logical_xor.accumulate(some == 0) ^ is_in_string
+        depths = (some * ~in_string).cumsum()
+        if depth + depths.max() > MAX_DEPTH:
+            return True
+        depth, is_in_string = depth + depths[-1], in_string[-1]
+    return False
 
 
 def child(parent: object, part: str | int) -> object:

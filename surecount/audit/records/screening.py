@@ -43,7 +43,7 @@ class Screen:
         if self._lengths.max(initial=0) > 2 * rules.MAX_DEPTH:
             brackets = self._counts(self._where(lambda some: some | 0x20 == ord("{")))
             for row in np.flatnonzero(~found & (brackets > rules.MAX_DEPTH)).tolist():
-                found[row] = rules.is_too_deep(self._values[row].decode("latin-1"))
+                found[row] = rules.is_too_deep(self._values[row])
         if not self._text.isascii() and not self._is_utf8():
             for row in np.flatnonzero(self._counts(self._where(lambda some: some > 127))).tolist():
                 found[row] |= self._values[row].decode(errors="ignore").encode() != self._values[row]
