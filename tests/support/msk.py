@@ -52,6 +52,11 @@ def brokers(folder: Path) -> Iterator[dict[str, str]]:
         yield {"listener.name.clients.oauthbearer.sasl.server.callback.handler.class": "MskValidator"}
 
 
+def signer() -> Path:
+    """A folder with AWS's signer and its dependencies."""
+    return fetched.packages(f"msk-signer-{_SIGNER}", f"aws-msk-iam-sasl-signer-python=={_SIGNER}")
+
+
 def write_script(folder: Path) -> None:
     """Write ``token_of_admin.py``, which runs the example with tokens that last ``LIFETIME_S``.
 
@@ -65,10 +70,9 @@ def write_script(folder: Path) -> None:
         "AWS_CONFIG_FILE": os.devnull,
         "AWS_SHARED_CREDENTIALS_FILE": os.devnull,
     }
-    signer = fetched.packages(f"msk-signer-{_SIGNER}", f"aws-msk-iam-sasl-signer-python=={_SIGNER}")
     text = _SCRIPT.format(
         environment=environment,
-        signer=str(signer),
+        signer=str(signer()),
         bytecode=str(folder / "bytecode"),
         lifetime_s=LIFETIME_S,
         example=str(EXAMPLE / "msk_token.py"),
