@@ -23,6 +23,8 @@ from surecount.feed.send.tables import SpecialColumns, with_point
 
 _LEFT_ROWS = 10
 """The last rows of a block are left to the reader of single rows, whose checks look at the rows before."""
+_MOST_COLUMNS = 1_000
+"""Each column costs as much as a hundred cells, and a block of a wider table has few rows."""
 _VALUE = r"^(?:-?\d[\d.,]*$|\d+[-/.:]\w+[-/.:]\d[^\n]*$)"
 _MAY_HAVE_A_COMMA = "^[-+]?\\pN+[,. \xa0\u202f][\\pN,. \xa0\u202feE+-]*$"
 
@@ -52,6 +54,8 @@ class ColumnReader:
 
     def converted(self, block: str, layout: Layout, sums: totals.TotalsCheck) -> ConvertedRows | None:
         """Convert a block that begins with a row. None if it has a row that is not ordinary, or may have totals."""
+        if len(layout.names) > _MOST_COLUMNS:
+            return None
         # Arrow would drop a byte order mark.
         if layout.padded or layout.trims or not layout.delimiter.isascii() or block.startswith("\ufeff"):
             return None
