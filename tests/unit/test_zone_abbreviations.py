@@ -61,6 +61,9 @@ def test_an_offset_after_the_abbreviation_decides():
     pipeline = meter({"format": "%Y-%m-%d %H:%M %Z%z"})
     texts = "2021-07-01 12:00 GMT+0200", "2021-07-01 12:00 CST-06:00"
     assert times_of(pipeline, *texts) == [ms("2021-07-01T10:00"), ms("2021-07-01T18:00")]
+    texts = [f"2021-07-01 12:00 GMT{offset}" for offset in ("+2", "-5:30", "+530")]
+    assert times_of(pipeline, *texts) == [ms("2021-07-01T10:00"), ms("2021-07-01T17:30"), REJECTED]
+    assert times_of(meter({"format": "%Y-%m-%d %H:%M GMT%z"}), texts[0]) == [REJECTED]
     assert times_of(pipeline, "2021-07-01 12:00 MESZ") == [REJECTED]
 
 

@@ -91,7 +91,8 @@ class TextTimes:
             return NEVER
         local_s = days * (DAY_MS // 1_000) + hour * 3_600 + minute * 60 + second
         if offset := part("z"):
-            ahead_s = offset_s(offset)
+            has_one_digit = len(offset.partition(":")[0]) == len("+2")
+            ahead_s = offset_s(f"{offset[0]}0{offset[1:]}" if has_one_digit else offset)
         elif name := part("Z"):
             ahead_s = self._ahead_s_by_name(name.lower(), local_s)
         else:
@@ -161,6 +162,8 @@ def _pattern(layout: str) -> str:
             least, most = _NUMBERS[code]
             touches = code != "f" and (before in _NUMBERS or after in _NUMBERS)
             pattern += f"(?P<{code}>[0-9]{{{most if touches else least},{most}}})"
+        elif code == "z" and "Z" in codes:
+            pattern += "(?P<z>[Zz]|[+-][0-9]{1,2}+(?::?[0-9]{2})?)"
         else:
             pattern += _WORDS[code] if code else " +" if token[0] == " " else re.escape(token)
     return pattern

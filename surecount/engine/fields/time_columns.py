@@ -11,7 +11,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from surecount.engine.fields.text_cursor import Bools, Cursor, Int32s
-from surecount.engine.fields.time_texts import DAY_S, NAME_LETTERS, WORDS, named_offset_s, steps_of, zone_offset_s
+from surecount.engine.fields.time_texts import DAY_S, NAME_LETTERS, WORDS, Step, named_offset_s, steps_of, zone_offset_s
 from surecount.model.spec import MAX_EVENT_TIME_MS, EventTime
 
 Int64s = npt.NDArray[np.int64]
@@ -94,13 +94,13 @@ def _iso8601(cursor: Cursor, *, is_rfc3339: bool) -> tuple[Parts, Bools]:
     return parts, has_offset
 
 
-def _offset_s(cursor: Cursor, where: Bools, *, needs_colon: bool) -> Int32s:
+def _offset_s(cursor: Cursor, where: Bools, *, needs_colon: bool, least_digits: int = 2) -> Int32s:
     is_negative = cursor.peek() == ord("-")
     is_signed = where & (is_negative | (cursor.peek() == ord("+")))
     cursor.require(cursor.take(b"Zz+-", where), where)
     if not (is_signed & cursor.ok).any():
         return np.zeros(len(where), np.int32)
-    hours = cursor.number(2, 2, is_signed)
+    hours = cursor.number(least_digits, 2, is_signed)
     has_colon = cursor.take(b":", is_signed)
     if needs_colon:
         cursor.require(has_colon, is_signed)
@@ -125,7 +125,8 @@ def _formatted(cursor: Cursor, text_format: str) -> Parts:
         elif step.code in WORDS:
             parts[step.code] = cursor.word(WORDS[step.code], every)
         elif step.code == "z":
-            parts["z"] = _offset_s(cursor, every, needs_colon=False)
+            has_name = Step("Z") in steps_of(text_format)
+            parts["z"] = _offset_s(cursor, every, needs_colon=False, least_digits=1 if has_name else 2)
         else:
             cursor.expect(step.text.encode(), every)
             while step.text == " " and (cursor.take(b" ", every) & cursor.ok).any():

@@ -72,10 +72,11 @@ def steps_of(text_format: str) -> tuple[Step, ...]:
 
 @cache
 def _pattern(text_format: str) -> re.Pattern[str]:
-    return re.compile("".join(map(_step_pattern, steps_of(text_format))), re.ASCII)
+    steps = steps_of(text_format)
+    return re.compile("".join(_step_pattern(step, has_name=Step("Z") in steps) for step in steps), re.ASCII)
 
 
-def _step_pattern(step: Step) -> str:
+def _step_pattern(step: Step, *, has_name: bool) -> str:
     if not step.code:
         return " ++" if step.text == " " else re.escape(step.text)
     if step.code == ".f":
@@ -87,6 +88,8 @@ def _step_pattern(step: Step) -> str:
     elif step.code == "Z":
         # A name keeps all its letters: the Z of MEZ is no offset.
         pattern = f"(?i:utc|gmt)|[A-Za-z]{{{NAME_LETTERS[0]},{NAME_LETTERS[1]}}}+"
+    elif has_name:  # as in GMT+2
+        pattern = r"[Zz]|[+-]\d{1,2}+(?::?\d\d)?"
     else:
         pattern = f"[Zz]|{_OFFSET}"
     return f"(?P<{step.code}>{pattern})"
@@ -168,7 +171,7 @@ def _days(numbers: Mapping[str, int]) -> int:
 def _stated_offset_s(text: str) -> int:
     if text[0] not in "+-":
         return 0
-    hours, minutes = int(text[1:3]), int(text[3:].lstrip(":") or 0)
+    hours, minutes = int(text[1:3].rstrip(":")), int(text[3:].lstrip(":") or 0)
     if hours > 23 or minutes > 59:
         raise ValueError("its UTC offset is out of range")
     return (hours * 3600 + minutes * 60) * (-1 if text[0] == "-" else 1)

@@ -45,6 +45,8 @@ _FORMATS = (
 )
 _CODE = re.compile(r"%\.?.")
 _MAY_BE_A_DATE = re.compile(r"\d{1,4}[-/. ]\w{1,9}[-/. ]\d{2}|\d{8}(\d{6}|T\d|$)|\w{3,9},? +(\w{3,9} +)?\d{1,2},? \w")
+_HAS_A_DATE = re.compile(r"^(?! *\d\d?:\d\d\S*( [A-Za-z]+)* *$).*((19|20)\d\d|\d:\d\d)")
+"""A year or a time of day, but not a time of day alone."""
 _SERIAL_OF_1970, _SERIAL_OF_2000 = 25_569, 36_526
 _PER_SECOND: dict[TimeUnit, int] = {"s": 1, "ms": 10**3, "us": 10**6, "ns": 10**9}
 # From 1990 to 2100. No two units share a number in this range.
@@ -167,7 +169,7 @@ def has_unread_times(column: Column) -> bool:
     """Whether the first values of a field look like times, by its name or by their date and clock."""
     texts = [value for value in column.values[:_PROBES] if isinstance(value, str) and value not in column.numbers]
     if has_time_name(column):
-        return any(len(re.findall(r"\d+", text)) > 1 and re.search(r"(19|20)\d\d|:\d\d ", text) for text in texts)
+        return any(_HAS_A_DATE.match(text[:200]) for text in texts)
     return any(may_be_a_date(text) and len(text) < 50 and re.search(r"\d:\d\d", text) for text in texts)
 
 

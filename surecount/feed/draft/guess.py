@@ -278,7 +278,7 @@ class _Guess:
         """Ask about ids, keys and times that a tool may have rewritten."""
         if REWRITTEN_VALUES in self._wishes.accepted:
             return
-        doubts = [*map(id_checks.rounded, fields), *map(id_checks.lookalikes, fields)]
+        doubts = [*map(id_checks.rounded, fields), *map(id_checks.cut_off, fields), *map(id_checks.lookalikes, fields)]
         if times is not None and self._sample.is_table and not times.style.is_text:
             doubts.append(id_checks.rounded(times.column))
         for doubt in filter(None, doubts):

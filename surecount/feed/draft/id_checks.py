@@ -12,6 +12,7 @@ from surecount.feed.draft.columns import Column, Value, text_of
 
 # A spreadsheet shows a long number with an exponent, and a double has no more than 15 certain digits.
 _ROUNDED = re.compile(r"-?(\d([.,]\d+)?[eE]\+\d+|\d{16,}\.0+)")
+_CERTAIN_DIGITS = 15
 _WHOLE_NUMBER = re.compile(r"0*(\d+)(\.0+)?")
 
 
@@ -54,16 +55,24 @@ def _differ(field: Column, *rows: int) -> bool:
 
 def rounded(field: Column) -> str | None:
     """Describe a value that has lost its last digits, so that it may stand for several ids, keys or times."""
-    for text in map(text_of, field.counts):
+    for text in field.texts:
         if _ROUNDED.fullmatch(text):
             return f"{field.name} has values such as {text[:40]}, which a spreadsheet or a double may have rounded"
     return None
 
 
+def cut_off(field: Column) -> str | None:
+    """Describe long numbers that all have only zeros after their 15th digit, as a spreadsheet leaves them."""
+    long = [text for text in field.texts if len(text) > _CERTAIN_DIGITS and text.isdigit()]
+    if len(long) < 2 or any(text[_CERTAIN_DIGITS:].strip("0") for text in long):
+        return None
+    return f"{field.name} has values such as {long[0][:40]}, whose last digits a spreadsheet may have set to zero"
+
+
 def lookalikes(field: Column) -> str | None:
     """Describe two values that differ only in blanks, in how accents are stored, or in zeros around a number."""
     first: dict[str, str] = {}
-    for text in map(text_of, field.counts):
+    for text in field.texts:
         seen = " ".join(unicodedata.normalize("NFC", text).split())
         if number := _WHOLE_NUMBER.fullmatch(seen):
             seen = number[1]

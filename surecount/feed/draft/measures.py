@@ -46,8 +46,9 @@ def is_label(column: Column) -> bool:
 
 
 def has_label_name(column: Column) -> bool:
-    """Whether a field is named as ids and codes are."""
-    return not _LABEL_WORDS.isdisjoint(column.words[-1:])
+    """Whether a field is named as ids and codes are, or only like a party, as ``customer`` is."""
+    is_a_party = any("".join(column.words) in party for party in _KEY_WORDS[:3])
+    return is_a_party or not _LABEL_WORDS.isdisjoint(column.words[-1:])
 
 
 def is_amount(column: Column) -> bool:

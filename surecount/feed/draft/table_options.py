@@ -16,7 +16,8 @@ from surecount.feed.send import formatted_numbers
 from surecount.feed.send.reading import Reading
 from surecount.feed.send.tables import COMMA_NUMBER, first_date
 
-_CLOCK = re.compile(r" *\d\d?:\d\d(:\d\d([.,]\d+)?)?(\s?[AaPp][Mm])? *")
+_CLOCK = re.compile(r" *\d\d?:\d\d(:\d\d([.,]\d+)?)?(\s?[AaPp][Mm])?( [A-Z]{3,5})? *")
+_ABBREVIATION = re.compile(r" [A-Z]{3,5}$")
 _ONLY_WITH_A_POINT = re.compile(r"-?\d{1,40}\.(\d\d?|\d{4,40})", re.ASCII)
 _PROBES = 50
 
@@ -94,7 +95,8 @@ def date_and_clock(columns: Sequence[Column]) -> tuple[Column, Column] | None:
         days = {row: day for row, day in days.items() if event_time.may_be_a_date(day)}
         if [*days] == clock.rows and not any(":" in day for day in days.values()):
             probes: list[Value] = [
-                f"{day.strip()} {text_of(time).strip()}" for day, time in zip(days.values(), clock.values, strict=True)
+                _ABBREVIATION.sub("", f"{day.strip()} {text_of(time).strip()}")
+                for day, time in zip(days.values(), clock.values, strict=True)
             ]
             if any(way.valid == len(probes) for way in event_time.readings(Column(("",), values=probes), "UTC")):
                 return date, clock

@@ -167,7 +167,7 @@ def _may_be_event_time(column: Column) -> bool:
 
 
 def _unread_times(column: Column) -> SurecountError:
-    hint = _NAME_THEM
+    hint = f"{_NAME_THEM}; --time kafka counts rows when they are sent"
     if _ABBREVIATION.search(text_of(column.values[0])):
         hint = "give the zone that uses its abbreviation, such as --time-zone America/New_York"
     return question(f"{_example(column)}, which cannot be read as a time", hint)

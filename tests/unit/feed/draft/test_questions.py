@@ -128,11 +128,25 @@ def test_abbreviations_are_read_in_their_zone(rows, asked, layout):
     assert "--time-zone" in asked([{**record, "exported": "2021-12-01T00:00:00Z"} for record in records])
 
 
-@pytest.mark.parametrize(
-    "time", ["2022-03-31 22:30:00 EDT-0400", "2022-03-31 22:30 GMT-04:00", "2022-03-31 22:30 EDT -04"]
-)
+@pytest.mark.parametrize("time", ["2022-03-31 22:30:00 EDT-0400", "2022-03-31 22:30 GMT-4", "2022-03-31 22:30 EDT -04"])
 def test_an_abbreviation_before_an_offset_needs_no_zone(rows, time):
     assert by_start(rows([{"at": time, "kwh": 9}], windows=("1 h",))) == {"2022-04-01T02": 9}
+
+
+@pytest.mark.parametrize("time", ["31. März 2022", "Mar 31 22:30:00", "2022-03-31 22:30 Europe/Berlin", "2022-03"])
+def test_times_that_cannot_be_read_do_not_count_as_today(asked, time):
+    assert time in asked([{"date": time, "kwh": 9}])
+
+
+@pytest.mark.parametrize("clock", ["10:30 PM", "22:30:00.2019"])
+def test_a_time_of_day_beside_its_date_is_no_question(rows, clock):
+    assert by_start(rows(f"Date,Time,kwh\n03/31/2022,{clock},9\n", windows=("1 h",))) == {"2022-03-31T22": 9}
+
+
+def test_a_column_of_clock_times_may_have_the_abbreviation(rows, asked):
+    content = "Date,Time,kwh\n03/31/2022,22:30:00 EDT,9\n"
+    assert "--time-zone" in asked(content)
+    assert by_start(rows(content, time_zone=NEW_YORK)) == {"2022-04-01T00": 9}
 
 
 def two_times(first, second, later="2022-04-01T03:00:00Z"):
@@ -172,6 +186,10 @@ def test_integers_with_a_point_are_one_key(rows, values, keys):
     assert by_key(rows(usage("customer_id", *values), keys=keys)) == {1001: 110, None: 1}
 
 
+def test_a_number_for_a_customer_is_a_key(rows):
+    assert by_key(rows(usage("customer", "1001", "1001.0", "7"))) == {1001: 110, 7: 1}
+
+
 def test_integers_with_a_point_are_one_id(rows):
     first = usage("order_id", "7")[0]
     assert by_start(rows([first, {**first, "order_id": "7.0"}])).total() == 100
@@ -185,6 +203,7 @@ def test_integers_with_a_point_are_one_id(rows):
         ("7", "7.0", "guest"),
         ("2.02603E+15", "2.02604E+15"),
         ("20260300000000016.0", "1"),
+        ("2026030000000010", "2026030000000020"),
         ("Zo\xeb Ltd", "Zoe\u0308 Ltd"),
         ("Zo\xeb Ltd", "Zo\xeb\xa0Ltd"),
         ("Zo\xeb Ltd", "Zo\xeb Ltd "),

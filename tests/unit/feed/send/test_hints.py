@@ -171,6 +171,7 @@ HINTS = {
     ),
     "an assumed zone": ("time,amount\n2022-04-01 01:00,100\n", [("give --time-zone", "--time-zone Asia/Tokyo")], 100),
     "an assumed year": ("day,amount\n22.03.22,100\n", [("give --time-format", "--time-format %y.%m.%d")], 100),
+    "a month": ("date,amount\n2022-03,100\n", ["--time kafka"], {MONTH_OF_SENDING: 100}),
     "two times": ("ordered,paid,amount\n2022-02-27,2022-03-02,100\n", ["--time paid"], 100),
     "a rounded key": (table("2022-03-03,1.2E+15,3"), ["--accept rewritten_values"], 123),
     "an id that is too short": (
