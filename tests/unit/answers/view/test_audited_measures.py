@@ -10,11 +10,13 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
-from sqlalchemy import select, update
+from sqlalchemy import func, literal, select, update
 
 from surecount.answers.view.contents import read_contents
 from surecount.answers.view.database import Database
+from surecount.answers.view.shown import shown_columns
 from surecount.answers.view.store import Store
+from surecount.answers.view.tables import Exact, exact_column
 from surecount.audit.books.report import Report
 from surecount.audit.proofs.view import merged_rows
 from surecount.audit.proofs.view.tables import TableAudit
@@ -78,17 +80,20 @@ def test_a_fault_in_any_column_is_found(tmp_path: Any) -> None:
     store.close()
     changes = {"number": lambda n: int(n) + 1, "text": str.upper, "flag": lambda flag: not flag}
     changes["time"] = lambda time: time.replace(".000", ".001")
-    columns = [column for table in store.tables.of(*store.entries.values()) for column in table.c if column.info]
+    tables = store.tables.of(*store.entries.values())
+    columns = [column for table in tables for column in shown_columns(table) if column.info]
     parts = {column.info["part"] for column in columns if column.info["part"][1] in ("n", "word", "on")}
     with database.connect() as connection:
 
         def write(column: Any, value: Any) -> None:
-            connection.execute(update(column.table).values({column.name: value}))
+            exact = exact_column(column.table, column.name)
+            plain = {} if exact == column.name else {column.name: func.nearest_number(literal(value, Exact()))}
+            connection.execute(update(column.table).values({exact: value, **plain}))
             connection.commit()
 
         for role, field in parts:
             of_part = [column for column in columns if column.info["part"] == (role, field)]
-            right = connection.scalar(select(of_part[0]))
+            right = connection.scalar(select(of_part[0].table.c[exact_column(of_part[0].table, of_part[0].name)]))
             for column in of_part:
                 write(column, None if column.table.name.endswith("corrections") else changes[ROLES[role].holds](right))
             details = [difference.detail for difference in audit(pipeline, values).differences]
