@@ -219,8 +219,8 @@ class Bundler(Collector):
             yield np.searchsorted(bounds, shelf["position"][rows], "right")
             for judge in self._judge_numbers:
                 yield shelf["form", judge][rows]
-        for number, judge in self._recounts.items():  # whether a recount has read the same values as the job
-            for measure in plan.measures if (plan := judge.plans.get(self._aggregate)) else ():
+        for number, recount in self._recounts.items():  # whether a recount has read the same values as the job
+            for measure in plan.measures if (plan := recount.plans.get(self._aggregate)) else ():
                 of_job, of_recount = ("value", 0, measure.field.name), ("value", number, measure.field.name)
                 if of_job in shelf and of_recount in shelf:
                     yield shelf[of_job][last] == shelf[of_recount][first]
