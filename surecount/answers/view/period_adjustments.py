@@ -212,7 +212,7 @@ def _from_view(pipeline: Pipeline, span: Span, since: later.Since, empty: _Listi
         except UnavailableError as error:
             problems.append(f"the {store} store does not answer ({error.message})")
             continue
-        if has_deleted_ones(source, span.begin, since):
+        if has_deleted_ones(source, [span], since):
             return listing, None
         problems.append(f"the {store} store does not have all of them")
         best = max(best, listing, key=lambda candidate: candidate.totals.rows)

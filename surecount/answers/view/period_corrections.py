@@ -57,9 +57,9 @@ def has_read(source: Source, topic: str, topic_id: str | None) -> bool:
     return ids == {topic_id or None}
 
 
-def has_deleted_ones(source: Source, begin: int, since: later.Since, aggregates: Iterable[str] | None = None) -> bool:
-    """Whether a database has all corrections that Kafka has deleted, of the windows from ``begin`` on."""
-    is_kept = all(source.kept_since.get(name, 0) <= begin for name in aggregates or source.kept_since)
+def has_deleted_ones(source: Source, spans: Iterable[Span], since: later.Since) -> bool:
+    """Whether a database has all corrections that Kafka has deleted, of the windows in some spans."""
+    is_kept = all(source.kept_since.get(span.aggregate, 0) <= span.begin for span in spans)
     return is_kept and all(
         at in source.positions
         and source.positions[at].next_offset >= high

@@ -60,7 +60,7 @@ class AsOf:
     - ``age_s``: how long ago that was, by the database's clock.
     - ``watermark``: the event time up to which the job has closed windows. While some results of a window wait to be
       committed, it is before that window's end, although the other rows are listed.
-    - ``kept_since``: windows that ended by this time are deleted, because of ``view.keep``.
+    - ``kept_since``: windows that ended by this time are deleted, because of the aggregate's ``keep`` or ``view.keep``.
     - ``positions``: the next offset of each partition, such as ``{"shop.results-0": 7}``.
     - ``missing``: number of offsets that the database does not have, and will not get.
     - ``version``: changes with the content.
@@ -108,6 +108,7 @@ class Answer:
     zone: str = "UTC"
     incomplete_before: str | None = None
     _streamed: Tally | None = field(default=None, repr=False)
+    _deleted_before: str | None = field(default=None, repr=False)
 
     @property
     def notes(self) -> list[str]:
@@ -118,7 +119,13 @@ class Answer:
             f"windows that start before {self.incomplete_before} may be incomplete, or have void events: Kafka had "
             f"deleted {deleted}. `surecount query --period` has those of closed periods"
         )
-        return [*([lacking] if self.incomplete_before else []), *tally_of(self).notes]
+        notes = [lacking] if self.incomplete_before not in (None, self._deleted_before) else []
+        if self._deleted_before:
+            notes.append(
+                f"windows that start before {self._deleted_before} are deleted because of `keep`, so their usage is "
+                "missing here; ask for a later time, or an aggregate that is kept longer"
+            )
+        return [*notes, *tally_of(self).notes]
 
     def to_dict(self) -> dict[str, Any]:
         """Convert to JSON."""
@@ -167,7 +174,7 @@ def read_as_of(name: str, connection: Connection, tables: Tables, *, with_runnin
         kept_since=about.kept_since,
         positions=offsets,
         missing=sum(one.lost for one in missing),
-        version=hashlib.sha256(repr((about.id, about.kept_since, offsets)).encode()).hexdigest()[:16],
+        version=_digest(about.id, about.kept_since, offsets),
         incomplete_until=format_ms(lost_ms) if lost_ms else None,
         generation=generation.number,
     )
@@ -200,7 +207,7 @@ def read_rows(snapshot: Snapshot, query: Query, into: Into | None = None) -> Ans
     table = snapshot.tables.all_keys(entry) if query.is_over_all_keys and entry.key else snapshot.tables.windows(entry)
     if query.with_open:
         table = with_open(table, snapshot.tables.running(entry), snapshot.tables.windows(entry))
-        snapshot = replace(snapshot, as_of=as_of_for(snapshot, query))
+    snapshot = replace(snapshot, as_of=as_of_for(snapshot, query))
     spans = _runs(snapshot, query, entry) if needs_runs(query) else ()
 
     def selection_of(asked: Query, *, is_one_span: bool = False) -> Selection:
@@ -221,9 +228,17 @@ def read_rows(snapshot: Snapshot, query: Query, into: Into | None = None) -> Ans
 
 def as_of_for(snapshot: Snapshot, query: Query) -> AsOf:
     """How current the answer to a question is."""
-    if not (query.with_open and _entry(snapshot, query).running):
-        return snapshot.as_of
-    return read_as_of(snapshot.as_of.store, snapshot.connection, snapshot.tables, with_running=True)
+    as_of = snapshot.as_of
+    if query.with_open and _entry(snapshot, query).running:
+        as_of = read_as_of(as_of.store, snapshot.connection, snapshot.tables, with_running=True)
+    entry = snapshot.entries.get(shape_of(query.aggregate))
+    if entry is None or entry.kept_since <= (as_of.kept_since or ""):
+        return as_of
+    return replace(as_of, kept_since=entry.kept_since, version=_digest(as_of.version, entry.kept_since))
+
+
+def _digest(*content: object) -> str:
+    return hashlib.sha256(repr(content).encode()).hexdigest()[:16]
 
 
 def _starts(snapshot: Snapshot, query: Query, entry: Entry) -> list[str]:
@@ -259,7 +274,8 @@ def _answer(
     snapshot: Snapshot, query: Query, selection: Selection, fetched: Iterator[Any], into: Into | None
 ) -> Answer:
     """``fetched`` has one row beyond the limit if there is a next page."""
-    before = _incomplete_before(snapshot, query)
+    deleted = _deleted_before(snapshot, query)
+    before = max(filter(None, (_incomplete_before(snapshot, query), deleted)), default=None)
     more: str | None = None
     tally = None if into is None else Tally()
 
@@ -279,7 +295,15 @@ def _answer(
         rows = [row for batch in batches() for row in batch.rows]
     else:
         into(batches())
-    return Answer(rows, snapshot.as_of, more, _covered(snapshot, query), query.zone_name, before, tally)
+    return Answer(rows, snapshot.as_of, more, _covered(snapshot, query), query.zone_name, before, tally, deleted)
+
+
+def _deleted_before(snapshot: Snapshot, query: Query) -> str | None:
+    """The start of the first window that is kept, if the question begins before it."""
+    if snapshot.as_of.kept_since is None:
+        return None
+    before = format_ms(window_bounds.start(query.aggregate.window, ms_of(snapshot.as_of.kept_since)))
+    return before if (query.since or "") < before else None
 
 
 def _incomplete_before(snapshot: Snapshot, query: Query) -> str | None:
@@ -309,6 +333,7 @@ def read_corrections(snapshot: Snapshot, query: Query) -> Answer:
     """The single corrections and adjustments of a question's windows."""
     entry = _entry(snapshot, query)
     table = snapshot.tables.corrections(entry)
+    snapshot = replace(snapshot, as_of=as_of_for(snapshot, replace(query, with_open=False)))
     return _page(snapshot, query, corrections_of(query, table, entry, snapshot.as_of.kept_since))
 
 

@@ -70,9 +70,7 @@ class Told:
                 _, store, line = next(same)
                 self._add(row := parse(line), self._old.generation, is_new=True)
                 is_ahead = is_ahead or (store == _VIEW and not self._is_deleted(row))
-        has_all = not since.deleted or any(
-            has_deleted_ones(source, self.period.begin, since, self._aggregates) for source in sources
-        )
+        has_all = not since.deleted or any(has_deleted_ones(source, self._spans, since) for source in sources)
         if since.is_another or is_ahead or not has_all or self._has_lost_its_end():
             self.lost = f"{self._old.topics.corrections} was lost or cut, and billing may have settled its rows"
 
