@@ -6,9 +6,11 @@ merging, the indexes and the journal that the view's own store needs, and withou
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing
-from itertools import batched
+from functools import lru_cache
+from itertools import batched, chain
 from operator import itemgetter
 from types import NoneType
 from typing import Any, NamedTuple
@@ -35,8 +37,11 @@ from surecount.model.spec import Aggregate, Field
 Row = Mapping[str, Any]
 Column = Sequence[Any]
 
-_ROWS_AT_ONCE = 2_000
+_ROWS_AT_ONCE = 4_000
 _SETTINGS = ("journal_mode = OFF", "synchronous = OFF", "cache_size = -2048")
+_PLAIN = {"string": '"([^"]*+)"', "int": "(-?+[0-9]{1,18}+)", "decimal": '"([-.0-9]++)"'}
+"""For each type, the values that SQLite stores as a statement writes them."""
+_VALUES_AT_ONCE = 900
 
 
 class _Columns(NamedTuple):
@@ -70,7 +75,9 @@ def fill(
             tables = _Filling(connection, pipeline, aggregate)
             dropped = tables.drop_indexes()
         for some in batched(lines, _ROWS_AT_ONCE, strict=False):
-            rows, columns = _read(aggregate, some, lines)
+            rows = None
+            if totals or (columns := _read_plain(aggregate, some)) is None:
+                rows, columns = _read(aggregate, some, lines)
             with database.begin(connection):
                 tables.add(columns)
                 tables.add_to_windows(columns, rows if totals else None)
@@ -91,6 +98,49 @@ def _stored(value: KeyValue, fields: int) -> KeyValue:
     if type(value) is str and not value.isascii() and is_cut(value):
         return value
     return stored_key(value, fields)
+
+
+def _read_plain(aggregate: Aggregate, some: Sequence[bytes]) -> _Columns | None:
+    """Cut lines into columns, which is faster than parsing them. None unless all are of the usual form."""
+    pattern, text = _plain_line(aggregate), b"".join(some)
+    if pattern is None or b"\\" in text:
+        return None
+    try:
+        pieces = pattern.split(text.decode())
+        between, *groups = (pieces[at :: pattern.groups + 1] for at in range(pattern.groups + 1))
+        if any(between):
+            return None
+        fields = len(aggregate.key)
+        starts, ends, counts, lates, *sums = groups[fields:]
+        key = [_key_column(_typed(*one), fields) for one in zip(aggregate.key, groups, strict=False)]
+        amounts = {field.name: _typed(field, texts) for field, texts in zip(aggregate.sums, sums, strict=True)}
+        times = _moments(starts), _moments(ends)
+    except UNREADABLE:
+        return None
+    return _Columns(key, *times, [*map(int, counts)], [*map(int, lates)], [0] * len(counts), amounts, [])
+
+
+@lru_cache(maxsize=8)
+def _plain_line(aggregate: Aggregate) -> re.Pattern[str] | None:
+    """A row without marks and nulls, with a group for each value. None if the aggregate has no such rows."""
+    if aggregate.others or any(field.type not in _PLAIN for field in (*aggregate.key, *aggregate.sums)):
+        return None
+
+    def name(text: str) -> str:
+        return re.escape(statement_rows.dumps(text).decode())
+
+    def members(fields: Sequence[Field]) -> str:
+        return r"\{" + ",".join(f"{name(field.name)}:{_PLAIN[field.type]}" for field in fields) + r"\}"
+
+    text, integer = _PLAIN["string"], _PLAIN["int"]
+    return re.compile(
+        rf'\{{"aggregate":{name(aggregate.name)},"key":{members(aggregate.key)},"start":{text},"end":{text},'
+        rf'"count":{integer},"late":{integer},"sum":{members(aggregate.sums)}\}}\n'
+    )
+
+
+def _typed(field: Field, texts: Column) -> Column:
+    return [*map(int, texts)] if field.type == "int" else texts
 
 
 def _read(aggregate: Aggregate, some: Sequence[bytes], rest: Iterator[bytes]) -> tuple[list[Row], _Columns]:
@@ -120,7 +170,14 @@ def _columns(aggregate: Aggregate, rows: Sequence[Row]) -> _Columns:
     partials = [1 if row.get("partial") and not row.get(PARTIAL_MEASURES) else 0 for row in rows]
     amounts = {field.name: _sum_column(field, sums, rows) for field in aggregate.sums}
     parts = [*map(read_parts, rows)] if aggregate.others else []
-    return _Columns(key, [*map(moment, starts)], [*map(moment, ends)], counts, lates, partials, amounts, parts)
+    return _Columns(key, _moments(starts), _moments(ends), counts, lates, partials, amounts, parts)
+
+
+def _moments(times: Column) -> Column:
+    """Most batches are of one window."""
+    if times.count(times[0]) == len(times):
+        return [moment(times[0])] * len(times)
+    return [*map(moment, times)]
 
 
 def _key_column(values: Column, fields: int) -> Column:
@@ -217,5 +274,9 @@ class _Filling:
                 values = [of_row.get(part) for of_row in columns.parts]
                 by_name[name] = [*map(lite_number, values)] if isinstance(table.c[name].type, Exact) else values
         names = ", ".join(quoted(exact_column(table, name)) for name in by_name)
-        statement = f"INSERT INTO {quoted(table.name)} ({names}) VALUES ({', '.join('?' * len(by_name))})"
-        self._driver.executemany(statement, zip(*by_name.values(), strict=True))
+        one_row = f"({', '.join('?' * len(by_name))})"
+        # The driver takes longer to run a statement than SQLite takes to add a row.
+        values = chain.from_iterable(zip(*by_name.values(), strict=True))
+        for some in batched(values, max(1, _VALUES_AT_ONCE // len(by_name)) * len(by_name), strict=False):
+            places = ", ".join([one_row] * (len(some) // len(by_name)))
+            self._driver.execute(f"INSERT INTO {quoted(table.name)} ({names}) VALUES {places}", some)

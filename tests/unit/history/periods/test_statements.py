@@ -12,12 +12,13 @@ from hashlib import sha256
 from itertools import pairwise
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 from typer.testing import CliRunner
 
 from surecount._util.versions import NewerFormatError
-from surecount.answers.view import period_source, queries
+from surecount.answers.view import period_source, period_tables, queries
 from surecount.answers.view.answers import Answers
 from surecount.answers.view.period_store import Loaded, lines_for
 from surecount.cli.main import app
@@ -162,6 +163,24 @@ def test_loading_a_statement_keeps_neither_its_rows_nor_its_windows(monkeypatch:
 
     peak(1)  # imports
     assert peak(3_000) < 1.5 * peak(300)
+
+
+def test_usual_lines_are_not_parsed_and_answer_as_parsed_ones(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(period_tables, "_ROWS_AT_ONCE", 1)
+    pipeline = shop({}, sum=["amount", {"field": "tax", "type": "decimal", "scale": 2}])
+    usual = [row(name, sum={"amount": -7, "tax": "-0.50"}) for name in ("", "ada", "é␀", "x" * 3_000, "},{")]
+    others = [
+        *(row(name, sum={"amount": 7, "tax": "0.50"}) for name in (None, 'a"b', "a\\", "\0")),
+        row("large", sum={"amount": 1 << 63, "tax": "1.00"}),
+        row("lacking", sum={"amount": 1}),
+        row("marked", sum={"amount": 1, "tax": "1.00"}, partial=True),
+    ]
+    _, *lines = statement(pipeline, [*usual, *others])
+    query = queries.parse(pipeline, None, order="tax")
+    parsed = Loaded(pipeline, query.aggregate, lines).ask(query).rows
+    with patch.object(period_tables, "parse", side_effect=period_tables.parse) as parse:
+        assert Loaded(pipeline, query.aggregate, lines, query).ask(query).rows == parsed
+    assert (len(parsed), parse.call_count) == (len(lines), len(others))
 
 
 def test_a_line_that_is_no_row_is_named() -> None:
