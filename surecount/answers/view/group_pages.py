@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import replace
+from typing import Any
 
 from sqlalchemy import Connection, Table, select
 
@@ -62,7 +63,8 @@ def follows_keys(connection: Connection, query: Query, table: Table, all_keys: T
     has_choice = query.fields == leading and (query.since or query.until) and not (query.key or query.with_open)
     if connection.dialect.name == POSTGRES or query.after is None or not has_choice:
         return False
-    first, last = connection.execute(starts_of(replace(query, since=None, until=None), all_keys)).one()
+    starts: Any = connection.execute(starts_of(replace(query, since=None, until=None), all_keys)).one()
+    first, last = starts
     if first is None:
         return False
     since, until = query.since or first, query.until or last

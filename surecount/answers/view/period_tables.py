@@ -13,7 +13,7 @@ from functools import lru_cache
 from itertools import batched, chain
 from operator import itemgetter
 from types import NoneType
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, cast
 
 from sqlalchemy import Connection, Table
 
@@ -149,7 +149,7 @@ def _read(aggregate: Aggregate, some: Sequence[bytes], rest: Iterator[bytes]) ->
         if statement_rows.has_float_sum(aggregate):
             rows = [*map(statement_rows.read, some)]
         else:
-            rows = [*parse(b"[%s]" % b",".join(some))]  # type: ignore[list-item]
+            rows = cast("list[Row]", parse(b"[%s]" % b",".join(some)))
         return rows, _columns(aggregate, rows)
     except UNREADABLE:
         for _ in rest:  # if the statement is damaged, its reader says so at the end
@@ -190,7 +190,7 @@ def _key_column(values: Column, fields: int) -> Column:
 
 def _sum_column(field: Field, sums: Sequence[Mapping[str, Any]], rows: Sequence[Row]) -> Column:
     """Statements write most sums as SQLite has them."""
-    written = [of_row.get(field.name) for of_row in sums]
+    written: Column = [of_row.get(field.name) for of_row in sums]
     if field.type == "int" and {*map(type, written)} == {int}:
         if type(lite_number(max(written))) is type(lite_number(min(written))) is int:
             return written
@@ -276,7 +276,7 @@ class _Filling:
         names = ", ".join(quoted(exact_column(table, name)) for name in by_name)
         one_row = f"({', '.join('?' * len(by_name))})"
         # The driver takes longer to run a statement than SQLite takes to add a row.
-        values = chain.from_iterable(zip(*by_name.values(), strict=True))
-        for some in batched(values, max(1, _VALUES_AT_ONCE // len(by_name)) * len(by_name), strict=False):
+        cells = chain.from_iterable(zip(*by_name.values(), strict=True))
+        for some in batched(cells, max(1, _VALUES_AT_ONCE // len(by_name)) * len(by_name), strict=False):
             places = ", ".join([one_row] * (len(some) // len(by_name)))
             self._driver.execute(f"INSERT INTO {quoted(table.name)} ({names}) VALUES {places}", some)

@@ -67,7 +67,8 @@ class Selection:
         """Take a statement that selects these columns."""
         unread = [type_coerce(column, NullType()) for column in statement.selected_columns]
         types = {name: column.type for name, column in columns.items()}
-        return cls(statement.with_only_columns(*unread), types, order)
+        of_driver: Any = statement.with_only_columns(*unread)
+        return cls(of_driver, types, order)
 
     @cached_property
     def columns(self) -> tuple[str, ...]:
