@@ -48,7 +48,7 @@ from benchmarks import (
 )
 from benchmarks.cases import CASES
 from benchmarks.drills.run import run as run_drills
-from benchmarks.live import backlog, footprint
+from benchmarks.live import backlog, footprint, smallest
 from benchmarks.live import beside_sql as live
 from benchmarks.live.report import load as load_live_runs
 from benchmarks.live.runs import Schedule
@@ -191,6 +191,17 @@ def footprint_command(
 ) -> None:
     """Measure memory and disk of the reference meter with default settings, beside the model of `surecount size`."""
     footprint.run(context.obj, events, days, limit)
+
+
+@app.command("smallest")
+def smallest_command(
+    context: typer.Context,
+    size: Annotated[list[int] | None, typer.Option(min=1, help="Try a TaskManager of so many MiB. Repeatable.")] = None,
+    rate: Rate = 5_000,
+    seconds: Annotated[int, typer.Option(min=10, help="Measure after this many seconds beyond the warm-up.")] = 60,
+) -> None:
+    """Compare the memory of surecount and Flink SQL, each on the smallest TaskManager that keeps up."""
+    smallest.run(context.obj, size or smallest.SIZES_MIB, rate, seconds)
 
 
 @app.command("tenfold")
