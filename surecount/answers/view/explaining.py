@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
@@ -13,11 +14,13 @@ from surecount.cluster.kafka.admin import MissingError
 from surecount.cluster.kafka.reader import NoAnswerError
 from surecount.cluster.kafka.refusals import NoBrokerError
 from surecount.errors import DeniedError, SurecountError
+from surecount.history.evidence.continuous import LATE
 from surecount.history.outputs.values import ms_of
 from surecount.model.config import Pipeline
 
 EXPLAIN_S = 20.0
 _COMMAND = "run `surecount explain`"
+_CAUSE = re.compile(rf"{LATE}|(void|recount)-[0-9]{{1,18}}")
 
 ReadHistory = Callable[[], Mapping[str, Any]]
 """Returns what the run ledger knows, by job, so that records are validated by the settings of their time."""
@@ -33,9 +36,12 @@ def check_enabled(pipeline: Pipeline) -> None:
         raise ForbiddenError("this view does not list records: view.explain is false", _COMMAND)
 
 
-def explained(pipeline: Pipeline, query: Query, written_keys: Sequence[str], history: ReadHistory) -> dict[str, Any]:
-    """The answer of ``surecount explain --json``. ``written_keys`` are the texts of the question's key.
+def explained(
+    pipeline: Pipeline, query: Query, written_keys: Sequence[str], history: ReadHistory, cause: str | None = None
+) -> dict[str, Any]:
+    """One page of the answer of ``surecount explain --json``. ``written_keys`` are the texts of the question's key.
 
+    With a ``cause``, which is ``late`` or the id of a void or recount, it lists only the records that this has changed.
     Raises BadQueryError, ForbiddenError and UnavailableError.
     """
     from surecount.answers.explain import TooSlowError, explain  # a view that is never asked needs none of the audit
@@ -43,10 +49,13 @@ def explained(pipeline: Pipeline, query: Query, written_keys: Sequence[str], his
     if query.since is None or query.until is None or query.since >= query.until:
         raise BadQueryError("from and to: both are needed, and in this order", "write from=2026-01-31&to=2026-02-01")
     key = {name: _whole(name, value, written_keys) for name, value in query.key.items()}
+    skipped = _skipped(query.after)
+    if cause is not None and not _CAUSE.fullmatch(cause):
+        raise BadQueryError(f"cause {cause!r}: no such cause", "write late, or an id such as void-3 or recount-4")
     try:
         answer: dict[str, Any] = explain(
             pipeline, query.aggregate.name, key=key, begin=ms_of(query.since), end=ms_of(query.until),
-            history=history(), limit=query.limit, timeout_s=EXPLAIN_S,
+            history=history(), limit=None if cause else skipped + query.limit, timeout_s=EXPLAIN_S,
         )  # fmt: skip
     except TooSlowError:
         hint = f"ask for a shorter time, or {_COMMAND}, which has no limit"
@@ -60,10 +69,31 @@ def explained(pipeline: Pipeline, query: Query, written_keys: Sequence[str], his
         if error.exit_code == 2:
             raise BadQueryError(error.message, error.hint) from None
         raise
+    listed = [record for record in answer["records"] if cause is None or _is_changed_by(cause, record)]
+    end = skipped + query.limit
+    answer["records"] = listed[skipped:end]
+    answer["more"] += len(listed[end:])
+    answer["next"] = str(end) if answer["more"] else None
     if not pipeline.view.raw_values:
         for record in answer["records"]:
             del record["value"]
     return answer
+
+
+def _skipped(after: str | None) -> int:
+    """The number of records on the pages before."""
+    if after is not None and not re.fullmatch(r"[0-9]{1,9}", after):
+        raise BadQueryError("after: not a position in these records", "copy `next` from the page before")
+    return int(after or 0)
+
+
+def _is_changed_by(cause: str, record: Mapping[str, Any]) -> bool:
+    """Whether a record is late, or a void or recount has changed what it adds."""
+    account, detail = record["account"], record["detail"] or ""
+    if cause == LATE:  # of a counted record, it cannot be told whether it was late
+        return account in ("correction", "counted") and not detail.startswith("taken in by ")
+    is_taken = detail.startswith((f"by {cause}: ", f"taken in by {cause}: ")) or f"taken out by {cause}: " in detail
+    return is_taken or detail == f"with the values of {cause}"
 
 
 def _whole(name: str, stored: Any, written_keys: Sequence[str]) -> Any:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from surecount import __version__
+from surecount.answers.view.key_search import LONGEST_TEXT, MATCHES, MOST_FOUND
 from surecount.answers.view.key_types import BY_NAME
 from surecount.answers.view.period_doubts import CODES
 from surecount.answers.view.queries import MAX_CSV_ROWS, MAX_ROWS, UNITS
@@ -89,7 +90,8 @@ _EXPLAINED = {
         "listed": {**_OBJECT, "description": "the numbers of all records that count, also beyond `limit`"},
         "accounts": {**_OBJECT, "additionalProperties": _COUNT},
         "records": {"type": "array", "items": _RECORD},
-        "more": {**_COUNT, "description": "records beyond `limit`"},
+        "more": {**_COUNT, "description": "records after this page"},
+        "next": {"type": ["string", "null"]},
         "deleted": {"type": "array", "items": _OBJECT, "description": "offsets that Kafka has deleted"},
         "notes": {"type": "array", "items": _TEXT},
     },
@@ -116,6 +118,7 @@ def document(pipeline: Pipeline) -> dict[str, Any]:
             paths[f"/v1/{aggregate.name}/explain"] = {"get": _explain(aggregate)}
     periods = {"type": "object", "properties": {"periods": {"type": "array", "items": _LISTED_PERIOD}}}
     paths["/v1/periods.json"] = {"get": _operation("The closed periods, the oldest first", periods)}
+    paths["/v1/keys.json"] = {"get": _search()}
     return {
         "openapi": "3.1.0",
         "info": {"title": f"surecount: {pipeline.name}", "version": __version__},
@@ -140,10 +143,23 @@ def _operation(summary: str, schema: dict[str, Any]) -> dict[str, Any]:
     }
 
 
+def _search() -> dict[str, Any]:
+    found = {"type": "object", "properties": {"field": _TEXT, "value": {}, "match": {"enum": [*MATCHES]}}}
+    keys = {"type": "object", "properties": {"keys": {"type": "array", "items": found}}}
+    text = _parameter("text", "a part of a value, in any letter case", {**_TEXT, "maxLength": LONGEST_TEXT})
+    return {**_operation(f"The {MOST_FOUND} values of key fields that fit a text best", keys), "parameters": [text]}
+
+
+def _parameter(name: str, text: str, schema: dict[str, Any]) -> dict[str, Any]:
+    return {"name": name, "in": "query", "description": text, "schema": schema}
+
+
 def _explain(aggregate: Aggregate) -> dict[str, Any]:
     asked = {one["name"]: one for one in _asked(aggregate)}
     limit = asked["limit"] | {"description": "records", "schema": asked["limit"]["schema"] | {"default": 100}}
     parameters = [asked["key"], *(asked[name] | {"required": True} for name in ("from", "to")), asked["zone"], limit]
+    cause = _parameter("cause", "only the records that are `late`, or that this void or recount has changed", _TEXT)
+    parameters += [asked["after"], cause]
     return {**_operation(f"The records behind a number of {aggregate.name}", _EXPLAINED), "parameters": parameters}
 
 
@@ -153,22 +169,19 @@ def _asked(aggregate: Aggregate, *, single: bool = False) -> list[dict[str, Any]
     zone, spans = {**_TEXT, "default": aggregate.window.zone_name}, ", ".join(Windows.of(aggregate).spans)
     groups = {"type": "array", "items": {"enum": [*dict.fromkeys([*fields, *UNITS])]}}
 
-    def parameter(name: str, text: str, schema: dict[str, Any]) -> dict[str, Any]:
-        return {"name": name, "in": "query", "description": text, "schema": schema}
-
     found = [
-        parameter("key", f"FIELD=VALUE, with a field of {', '.join(fields)}", {"type": "array", "items": _TEXT}),
-        parameter("from", "windows that start at this time or later; a date or a time", _TEXT),
-        parameter("to", "windows that start before this time; a date or a time", _TEXT),
-        parameter("zone", "the time zone of spans, and of times without an offset", zone),
-        parameter("group_by", f"merge by these; in the aggregate's zone, these spans fit: {spans}", groups),
-        parameter("order", "a column, such as count or max.FIELD; with - the largest first", _TEXT),
-        parameter("limit", "rows", {"type": "integer", "minimum": 1, "maximum": MAX_ROWS, "default": 1000}),
-        parameter("after", "`next` of the page before", _TEXT),
-        parameter("period", "answer as of the closing of this period", _TEXT),
-        parameter("adjustments", "with `period`: list what came since", {"type": "boolean", "default": False}),
-        parameter("open", "include open windows; the aggregate needs `running`", {"type": "boolean", "default": False}),
-        parameter("at_least", "MEASURE=N: only rows that have reached this number", {"type": "array", "items": _TEXT}),
+        _parameter("key", f"FIELD=VALUE, with a field of {', '.join(fields)}", {"type": "array", "items": _TEXT}),
+        _parameter("from", "windows that start at this time or later; a date or a time", _TEXT),
+        _parameter("to", "windows that start before this time; a date or a time", _TEXT),
+        _parameter("zone", "the time zone of spans, and of times without an offset", zone),
+        _parameter("group_by", f"merge by these; in the aggregate's zone, these spans fit: {spans}", groups),
+        _parameter("order", "a column, such as count or max.FIELD; with - the largest first", _TEXT),
+        _parameter("limit", "rows", {"type": "integer", "minimum": 1, "maximum": MAX_ROWS, "default": 1000}),
+        _parameter("after", "`next` of the page before", _TEXT),
+        _parameter("period", "answer as of the closing of this period", _TEXT),
+        _parameter("adjustments", "with `period`: list what came since", {"type": "boolean", "default": False}),
+        _parameter("open", "include open windows; the aggregate needs `running`", {"type": "boolean", "default": False}),
+        _parameter("at_least", "MEASURE=N: only rows that have reached this number", {"type": "array", "items": _TEXT}),
     ]
     return [one for one in found if not single or one["name"] in ("key", "from", "to", "zone", "limit", "after")]
 

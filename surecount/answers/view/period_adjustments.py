@@ -49,6 +49,8 @@ Row = dict[str, Any]
 Place = tuple[int, int, int, int]
 """What sorts rows: start, generation, partition and offset. A switch does not move a row."""
 
+CAUSE_HEADS = ("cause", "reason", "at", "replaced", "id")
+
 _SLACK = 10_000
 _REPLACED = [name for name, kind in KINDS.items() if not kind.is_additive]
 
@@ -267,21 +269,25 @@ def _numbers(totals: Totals) -> dict[str, Any]:
 
 def sheet(query: Query, answer: Answer) -> tuple[list[str], Iterable[list[Cell]]]:
     """The heads and the cells of adjustments in CSV."""
-    keys, sums = [field.name for field in query.aggregate.key], _sums_in(query, answer)
+    keys, sums = [field.name for field in query.aggregate.key], sums_in(query, answer)
     heads = ["start", "end", *(f"key.{name}" for name in keys), "count", *(f"sum.{name}" for name in sums)]
 
     def cells() -> Iterator[list[Cell]]:
         for row in answer.rows:
             numbers = [row["count"], *map(row["sum"].get, sums)]
-            cause = [cause_of(row), row.get("adjustment", {}).get("reason"), row["at"], _replaced(row) or None]
-            yield [row["start"], row["end"], *row["key"].values(), *numbers, *cause, row["id"]]
+            yield [row["start"], row["end"], *row["key"].values(), *numbers, *cause_cells(row)]
 
-    return [*heads, "cause", "reason", "at", "replaced", "id"], cells()
+    return [*heads, *CAUSE_HEADS], cells()
+
+
+def cause_cells(row: Row) -> list[Cell]:
+    """The cells of a row below :data:`CAUSE_HEADS`."""
+    return [cause_of(row), row.get("adjustment", {}).get("reason"), row["at"], _replaced(row) or None, row["id"]]
 
 
 def table(query: Query, answer: Answer) -> tuple[list[str], list[str], list[list[Cell]]]:
     """The heads of texts, the heads of numbers, and the cells of adjustments for people."""
-    sums, has_replaced = _sums_in(query, answer), any(map(_replaced, answer.rows))
+    sums, has_replaced = sums_in(query, answer), any(map(_replaced, answer.rows))
     texts = ["start", *(field.name for field in query.aggregate.key), "cause", "reason", "at"]
     cells: list[list[Cell]] = [
         [
@@ -295,8 +301,8 @@ def table(query: Query, answer: Answer) -> tuple[list[str], list[str], list[list
     return [*texts, *(["replaced"] if has_replaced else [])], ["count", *sums], cells
 
 
-def _sums_in(query: Query, answer: Answer) -> list[str]:
-    """Those of the period, and those that an upgrade has added since."""
+def sums_in(query: Query, answer: Answer) -> list[str]:
+    """The names of the period's sums, and those that an upgrade has added since."""
     later_ones = (name for row in answer.rows for name in row["sum"])
     return [*dict.fromkeys([*(field.name for field in query.aggregate.sums), *later_ones])]
 

@@ -25,11 +25,11 @@ from surecount._util.spreadsheet import csv_line
 from surecount.answers.view import queries
 from surecount.answers.view.answers import Answer, Answers, AsOf, NotYetError
 from surecount.answers.view.database import UnavailableError, secret
+from surecount.answers.view.downloads import sheet_of_adjustments, sheet_of_windows
 from surecount.answers.view.explaining import ForbiddenError, ReadHistory, check_enabled, explained
+from surecount.answers.view.key_search import LONGEST_TEXT, search_keys
 from surecount.answers.view.openapi import document
-from surecount.answers.view.period_adjustments import sheet
 from surecount.answers.view.periods import Periods
-from surecount.answers.view.sheets import cells_of, columns_of
 from surecount.answers.view.windows import Windows
 from surecount.errors import DeniedError, SurecountError
 from surecount.model.config.describe import condition_text, window_text
@@ -92,7 +92,7 @@ _STATUS: tuple[tuple[type[SurecountError], int], ...] = (
 def application(answers: Answers, token_file: Path, about: About = dict, read_history: ReadHistory = dict) -> Starlette:
     """Make the ASGI application of a pipeline. Only the page's own files, which have no data, need no token."""
     pipeline = answers.pipeline
-    totals_file = pipeline.view.totals_token_file
+    totals_file, keep_ms = pipeline.view.totals_token_file, pipeline.view.keep
     # Also an error now, and not at the first request, if a file cannot be read.
     if _token(token_file) == _token(totals_file):
         raise SurecountError("view.token_file and view.totals_token_file hold the same token", "change one of them")
@@ -143,20 +143,29 @@ def application(answers: Answers, token_file: Path, about: About = dict, read_hi
         check_enabled(pipeline)
         if not request.state.reads_records:
             raise ForbiddenError("this token reads totals, and no records", "use the token of view.token_file")
-        query = _parse(answers, request, without=("after", *_OF_TOTALS), limit=100)
+        given, texts = request.query_params, _texts(request, _OF_TOTALS, 100, also=["cause"])
+        query = queries.parse(pipeline, request.path_params["aggregate"], former=answers.former, **texts)
         with explaining.taken():
-            answer = explained(pipeline, query, request.query_params.getlist("key"), read_history)
+            answer = explained(pipeline, query, given.getlist("key"), read_history, given.get("cause"))
         from surecount.answers.explain import to_json
 
         return Response(to_json(answer), 200, _HEADERS | {"Cache-Control": "no-store"}, "application/json")
+
+    def keys(request: Request) -> Response:
+        _check_parameters(request, {"text"})
+        text = request.query_params.get("text", "")
+        if len(text) > LONGEST_TEXT:
+            raise queries.BadQueryError(f"text: more than {LONGEST_TEXT} characters", "search for a part of it")
+        aggregates = [*pipeline.spec().aggregates, *answers.former().values()]
+        return _json({"keys": answers.run(lambda snapshot: search_keys(snapshot, aggregates, text)).rows})
 
     def closed(_request: Request) -> Response:
         with of_periods.taken():
             return _json({"periods": periods.listed()})
 
     def status(request: Request) -> Response:
-        running = {one.name: one.running for one in pipeline.aggregate}
-        aggregates = [_described(one, running[one.name]) for one in pipeline.spec().aggregates]
+        specs = pipeline.spec().by_name
+        aggregates = [_described(specs[one.name], one.running, one.keep or keep_ms) for one in pipeline.aggregate]
         names = dict(zip(pipeline.topics.all, ("results", "corrections", "rejects"), strict=True))
         may_explain = pipeline.view.explain and request.state.reads_records
         found: dict[str, Any] = {"pipeline": pipeline.name, "aggregates": aggregates, "explain": may_explain}
@@ -176,6 +185,7 @@ def application(answers: Answers, token_file: Path, about: About = dict, read_hi
     routes = [
         Route("/v1", guarded(status)),
         Route("/v1/openapi.json", guarded(lambda _: described)),
+        Route("/v1/keys.json", guarded(keys)),
         Route("/v1/periods.json", guarded(closed)),
         Route("/v1/{aggregate}", guarded(ask)),
         Route("/v1/{aggregate}/corrections", guarded(history)),
@@ -186,7 +196,7 @@ def application(answers: Answers, token_file: Path, about: About = dict, read_hi
     return Starlette(routes=routes)
 
 
-def _described(aggregate: Aggregate, running_ms: int | None = None) -> dict[str, Any]:
+def _described(aggregate: Aggregate, running_ms: int | None = None, keep_ms: int | None = None) -> dict[str, Any]:
     return {
         "name": aggregate.name,
         "key": [field.path for field in aggregate.key],
@@ -197,6 +207,7 @@ def _described(aggregate: Aggregate, running_ms: int | None = None) -> dict[str,
         },
         "where": sorted(map(condition_text, aggregate.where)),
         "running_ms": running_ms,
+        "keep_ms": keep_ms,
         "window_ms": aggregate.window_ms,
         "window": window_text(aggregate.window),
         "zone": aggregate.window.zone_name,
@@ -219,11 +230,7 @@ def _csv(ask: Callable[[queries.Query], Answer], query: queries.Query, *, adjust
             f"the file would have more than {queries.MAX_CSV_ROWS:,} rows",
             "ask for a shorter time or a longer span, or run `surecount query --csv`",
         )
-    if adjustments:
-        heads, cells = sheet(query, answer)
-    else:
-        columns = columns_of(query, answer.rows)
-        heads, cells = [*columns], cells_of(answer.rows, columns, query.zone_name)
+    heads, cells = sheet_of_adjustments(query, answer) if adjustments else sheet_of_windows(query, answer)
     text = csv_line(heads) + "".join(map(csv_line, cells))
     headers = {"Content-Disposition": f'attachment; filename="{query.aggregate.name}.csv"'}
     if answer.covers is not None:
@@ -258,17 +265,25 @@ def _check_token(request: Request, token: bytes | None, totals_token: bytes | No
     )
 
 
-def _parse(answers: Answers, request: Request, *, without: Collection[str] = (), limit: int = 1_000) -> queries.Query:
-    texts = _texts(request, without, limit)
+def _parse(answers: Answers, request: Request, *, without: Collection[str] = ()) -> queries.Query:
+    texts = _texts(request, without)
     return queries.parse(answers.pipeline, request.path_params["aggregate"], former=answers.former, **texts)
 
 
-def _texts(request: Request, without: Collection[str] = (), default_limit: int = 1_000) -> dict[str, Any]:
-    """The parameters of a question, as :func:`surecount.answers.view.queries.parse` takes them."""
-    given = request.query_params
-    known = {"key", "from", "to", "limit", "after", "zone", *_OF_TOTALS} - {*without}
-    if unknown := [name for name in given if name not in known]:
+def _check_parameters(request: Request, known: Collection[str]) -> None:
+    if unknown := [name for name in request.query_params if name not in known]:
         raise queries.BadQueryError(f"{unknown[0]!r}: no such parameter", f"choose from {', '.join(sorted(known))}")
+
+
+def _texts(
+    request: Request, without: Collection[str] = (), default_limit: int = 1_000, *, also: Collection[str] = ()
+) -> dict[str, Any]:
+    """The parameters of a question, as :func:`surecount.answers.view.queries.parse` takes them.
+
+    The caller reads those in ``also`` itself.
+    """
+    given = request.query_params
+    _check_parameters(request, {"key", "from", "to", "limit", "after", "zone", *_OF_TOTALS, *also} - {*without})
     limit = given.get("limit", str(default_limit))
     return {
         "key": given.getlist("key"), "since": given.get("from"), "until": given.get("to"),

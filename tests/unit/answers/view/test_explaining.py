@@ -27,7 +27,7 @@ def asked(monkeypatch: pytest.MonkeyPatch) -> list[dict[str, Any]]:
 
     def search(_pipeline: object, _aggregate: str, **question: Any) -> dict[str, Any]:
         questions.append(question)
-        return {"records": [{"offset": 1 << 70, "value": {"card": "4111"}}]}
+        return {"records": [{"offset": 1 << 70, "value": {"card": "4111"}}], "more": 0}
 
     monkeypatch.setattr(explaining, "explain", search)
     return questions
