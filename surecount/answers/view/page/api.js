@@ -1,6 +1,6 @@
 // Requests to the view's HTTP API.
 import { unavailable } from "./outages.js";
-import { element, find } from "./show.js";
+import { find } from "./show.js";
 
 const SILENT_MS = 30000;
 const etags = new Map();
@@ -20,8 +20,8 @@ export function takeToken() {
   return true;
 }
 
-// Returns an answer that is no error.
-async function get(url, more = {}) {
+// Returns an answer that is no error. An error `isLasting` if the question is to blame, and not an outage.
+export async function get(url, more = {}) {
   const token = sessionStorage.getItem("token");
   const headers = { ...(token && { Authorization: `Bearer ${token}` }), ...more };
   const answer = await fetch(url, { headers, cache: "no-store", signal: AbortSignal.timeout(SILENT_MS) }).catch(() => {
@@ -34,7 +34,8 @@ async function get(url, more = {}) {
   }
   const content = await answer.json().catch(() => ({ error: `The view answers with status ${answer.status}.` }));
   const outage = answer.status === 503 ? unavailable(content.error) : null;
-  throw new Error(outage ?? [content.error, content.hint].filter(Boolean).join(" – "));
+  const isLasting = [400, 403].includes(answer.status) || /^ask for a shorter time/.test(content.hint);
+  throw Object.assign(new Error(outage ?? [content.error, content.hint].filter(Boolean).join(" – ")), { isLasting });
 }
 
 export async function ask(path, parameters = []) {
@@ -44,39 +45,42 @@ export async function ask(path, parameters = []) {
   if (answer.status === 304) return known.content;
   const content = parse(await answer.text());
   if (answer.headers.has("ETag")) {
-    if (etags.size > 50) etags.clear();
+    if (etags.size > 100) etags.clear();
     etags.set(url, { etag: answer.headers.get("ETag"), content });
   }
   return content;
 }
 
-// Like ask, but a failure is an answer without rows.
-export const askRows = (path, parameters) => ask(path, parameters).catch((failure) => ({ rows: [], covers: {}, error: failure.message }));
+// Like ask, but a failure is an answer without rows. If it `isPassing`, the question is worth asking again.
+export const askRows = (path, parameters) => ask(path, parameters)
+  .catch((failure) => ({ rows: [], covers: {}, error: failure.message, isPassing: !failure.isLasting }));
 
-// Saves a CSV file, or writes the error into the element `status`. A link could not send the token.
-export async function save(aggregate, parameters, name, status) {
-  find(status).textContent = "";
-  try {
-    const answer = await get(`v1/${aggregate}/csv?${new URLSearchParams(parameters)}`);
-    const href = URL.createObjectURL(await answer.blob());
-    element("a", { href, download: `${name}.csv` }).click();
-    setTimeout(() => URL.revokeObjectURL(href), SILENT_MS);
-  } catch (error) {
-    find(status).textContent = error.message;
-  }
+// The newest rows of a question. If older ones are left out, it `isCut`, and `covers` and `parameters` are of the rest.
+export async function askNewest(one, asked, limit) {
+  const parameters = [...asked, ["order", "-start"]];
+  const answer = await askRows(`v1/${one.name}`, [...parameters, ["limit", limit + 1]]);
+  if (answer.rows.length <= limit) return { ...answer, parameters, isCut: false };
+  // Only some keys of the oldest window have come.
+  const whole = answer.rows.filter(({ start }) => start !== answer.rows.at(-1).start);
+  const rows = whole.length ? whole : answer.rows;
+  const from = rows.at(-1).start;
+  const narrowed = [...parameters.filter(([name]) => name !== "from"), ["from", from]];
+  return { ...answer, rows, covers: { ...answer.covers, from }, parameters: narrowed, isCut: true };
 }
 
 // Paces a costly question: the same subject is asked about again only after `factor` times as long as it took.
-// `work` gets a function that tells whether its answer is still wanted. The result tells whether it ran.
+// `work` gets a function that tells whether its answer is still wanted. If it returns an answer with a passing error,
+// it is asked again at the next chance, so that the error goes with the outage. The result tells whether it ran.
 export function paced(factor) {
   let last = {};
   return async (subject, work) => {
     if (subject === last.subject && Date.now() < last.notBefore) return false;
     const [turn, began] = [last = { subject, notBefore: Infinity }, Date.now()];
+    let answer;
     try {
-      await work(() => last === turn);
+      answer = await work(() => last === turn);
     } finally {
-      turn.notBefore = Date.now() + factor * (Date.now() - began);
+      turn.notBefore = answer?.isPassing ? 0 : Date.now() + factor * (Date.now() - began);
     }
     return true;
   };

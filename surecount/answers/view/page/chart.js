@@ -1,20 +1,20 @@
 // The bars of the page.
-import { local, monthName, shownZone } from "./clock.js";
+import { local, shownZone } from "./clock.js";
 import { textOf, valueOf } from "./measures.js";
-import { find, marked, signed } from "./show.js";
+import { find, signed } from "./show.js";
 
 const HEIGHT = 240;
-const state = { chart: null, rows: [], onClick: null, nameOf: null };
+const state = { chart: null, rows: [], onClick: null, nameOf: null, tickOf: null };
 
 // `measure` is the height of a bar, and `spanMs` its usual time. `onClick`, if any, gets the row of a bar.
-// `nameOf` names the start of a row.
-export function draw(rows, { measure, spanMs, withLate, onClick, areMonths, nameOf }) {
-  const container = find("series");
+// `nameOf` names the time of a row, and `tickOf` does so in few letters.
+export function draw(rows, { measure, spanMs, withLate, onClick, nameOf, tickOf }) {
+  const container = find("bars");
   const color = (name) => getComputedStyle(document.documentElement).getPropertyValue(name).trim();
-  const look = JSON.stringify([measure, spanMs, withLate, areMonths, shownZone(), color("--text")]);
+  const look = JSON.stringify([measure, spanMs, withLate, shownZone(), color("--text")]);
   const data = [rows.map((row) => Date.parse(row.start) / 1000), rows.map((row) => valueOf(row, measure) ?? null).map((value) => value && Number(value))];
   if (withLate) data.push(rows.map((row) => row.late || null));
-  Object.assign(state, { rows, onClick, nameOf });
+  Object.assign(state, { rows, onClick, nameOf, tickOf });
   container.classList.toggle("clickable", Boolean(onClick));
   if (state.chart?.look === look) return state.chart.plot.setData(data);
   state.chart?.plot.destroy();
@@ -28,7 +28,7 @@ export function draw(rows, { measure, spanMs, withLate, onClick, areMonths, name
   });
   // The row under the pointer, or else the newest.
   const pointed = (index) => state.rows[index ?? state.rows.length - 1] ?? {};
-  const startText = (row) => (row.start ? marked(row, state.nameOf(row)) : "");
+  const startText = (row) => (row.start ? state.nameOf(row) : "");
   const days = (at) => local(at * 1000).slice(0, 10);
   const ticks = (_plot, found, _axis, _space, step) => found.map((at, index) => {
     if (step >= 86400) return days(at);
@@ -44,7 +44,11 @@ export function draw(rows, { measure, spanMs, withLate, onClick, areMonths, name
     const room = 100 * (times.at(-1) - times[0] + spanMs / 1000) / width;
     return kept.length && at - kept.at(-1) < room ? kept : [...kept, at];
   }, []);
-  const dates = spanMs >= 86400000 && { splits: starts, values: (_plot, found) => found.map((at) => (areMonths && monthName(at * 1000, "short")) || days(at)) };
+  const tickAt = (at) => {
+    const row = state.rows.find(({ start }) => Date.parse(start) / 1000 === at);
+    return row ? state.tickOf(row) : "";
+  };
+  const dates = spanMs >= 86400000 && { splits: starts, values: (_plot, found) => found.map(tickAt) };
   const plot = new uPlot({
     width: container.clientWidth, height: HEIGHT, tzDate: (at) => uPlot.tzDate(new Date(at * 1000), shownZone()),
     padding: [16, 36, 0, 0], // for the last date
@@ -64,4 +68,4 @@ export function draw(rows, { measure, spanMs, withLate, onClick, areMonths, name
   state.chart = { plot, look };
 }
 
-new ResizeObserver(([entry]) => state.chart?.plot.setSize({ width: entry.contentRect.width, height: HEIGHT })).observe(find("series"));
+new ResizeObserver(([entry]) => state.chart?.plot.setSize({ width: entry.contentRect.width, height: HEIGHT })).observe(find("bars"));

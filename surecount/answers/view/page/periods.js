@@ -1,47 +1,59 @@
 // Closed periods: what their statements say, and what has come since. The view reads both from Kafka.
-import { askRows, paced, save } from "./api.js";
-import { localTime, rangeName, shownZone } from "./clock.js";
-import { aggregate, startName, state, zone } from "./question.js";
-import { LOADING, element, find, iso, keyText, link, plural, sentence, shortened, show, signed, visible } from "./show.js";
+import { chosen, go } from "./address.js";
+import { askRows, paced } from "./api.js";
+import { inZone } from "./clock.js";
+import { boundsName } from "./covered.js";
+import { save } from "./downloads.js";
+import { keyTitle } from "./key_names.js";
+import { linkTo } from "./links.js";
+import { showPeriod } from "./period.js";
+import { key, state } from "./question.js";
+import { LOADING, element, find, link, plural, show, signed, visible } from "./show.js";
+import { askAdjustments, hasDoubts, known, numberHeads, numbers, ofPeriod, stated, statedAggregates, sumsIn } from "./statements.js";
 
-const ROWS = 200;
-const [paceList, paceOne, paceLater] = [paced(20), paced(20), paced(50)];
 const NEWEST = 12;
-// `later` has what came since, by aggregate and period. Only the newest periods are asked without a click.
-const known = { later: new Map(), periods: [], isRead: false, outages: 0, error: null, chosen: null, read: "" };
+const [paceList, paceLater] = [paced(20), paced(50)];
+// What came since each period, by aggregate, period and key.
+const later = new Map();
+let outages = 0;
 
-const sumsIn = (rows) => [...new Set(rows.flatMap((row) => Object.keys(row?.sum ?? {})))];
-const numberHeads = (sums) => ["#records", ...sums.map((name) => `#${name}`)];
-const numbers = (row, sums) => [row?.count, ...sums.map((name) => row?.sum?.[name])];
+const idOf = (period) => JSON.stringify([stated(), period.name, key()]);
+const listed = () => (chosen("periods") === "all" ? known.periods : known.periods.slice(0, NEWEST));
 
 export function showPeriods() {
-  list();
+  follow();
   paceList("journal", async () => {
-    const { periods, error } = await askRows("v1/periods.json");
+    const answer = await askRows("v1/periods.json");
     // A statement stays true during an outage, but what was known of its adjustments may not.
-    if (error) {
-      known.later.clear();
-      known.outages += 1;
+    if (answer.error) {
+      later.clear();
+      outages += 1;
     }
-    Object.assign(known, { periods: periods?.toReversed() ?? known.periods, isRead: true, error });
-    list();
-    if (!error) readLater();
+    Object.assign(known, { periods: answer.periods?.toReversed() ?? known.periods, isRead: true, error: answer.error });
+    follow();
+    return answer;
   });
-  if (known.chosen) showAdjustments();
 }
 
-const newest = (name) => known.periods.filter(({ totals }) => totals[name]).slice(0, NEWEST).map((period) => period.name);
+function follow() {
+  list();
+  showPeriod();
+  if (!known.error) readLater();
+}
 
 function readLater() {
-  const { name } = aggregate();
-  const periods = newest(name);
-  paceLater(JSON.stringify([name, periods, state.adjusted, known.outages]), async (isWanted) => {
+  const periods = listed().filter(({ totals }) => totals[stated()]);
+  paceLater(JSON.stringify([periods.map(idOf), state.adjusted, outages]), async (isWanted) => {
+    let failed = null;
     for (const period of periods) {
-      const answer = await askRows(`v1/${name}`, [["period", period], ["adjustments", "true"], ["limit", 1]]);
-      if (!isWanted()) return;
-      known.later.set(JSON.stringify([name, period]), answer);
+      const id = idOf(period);
+      const answer = await askAdjustments(period.name, ["limit", 1]);
+      if (!isWanted()) return null;
+      later.set(id, answer);
       list();
+      if (answer.isPassing) failed = answer;
     }
+    return failed;
   });
 }
 
@@ -52,94 +64,70 @@ function changeOf({ sum, count }, sums) {
   return changed.map((name) => `${signed(sum[name])} ${visible(name)}`).join(", ");
 }
 
-// The page asks for only some rows, which is no fault of the period.
-const hasDoubts = (doubts = []) => doubts.some((doubt) => doubt !== "cut");
-
 function lacksOf({ doubts, rejects = {} }) {
   const open = Object.values(rejects).reduce((sum, count) => sum + count, 0);
   if (open) return `, ${plural(open, "open reject")}`;
   return hasDoubts(doubts) ? ", incomplete" : "";
 }
 
-function laterCell(name, period, sums) {
-  const answer = known.later.get(JSON.stringify([name, period]));
-  if (!answer && known.error) return "unknown";
-  if (!answer) return newest(name).includes(period) ? LOADING : link("show", () => choose(period), [period, "later"]);
+function laterCell(answer, sums) {
+  if (!answer) return known.error ? "unknown" : LOADING;
   const changes = answer.totals?.adjustments;
   const text = !changes ? "unknown" : `${changes.rows ? `${changeOf(changes, sums)} in ${plural(changes.rows, "row")}` : "none"}${lacksOf(answer)}`;
   return { node: element("span", { className: text === "none" ? "" : "warn", title: visible(answer.error ?? ""), textContent: text }), text };
 }
 
-// Statements of earlier releases have no parts.
-function partLines({ audit, verdict }) {
-  if (!verdict) return audit?.unproven ?? [];
-  return Object.entries(verdict).map(([name, { evidence, doubts }]) => `${name}: ${evidence || doubts.map(({ problem }) => problem).join("; ")}`);
-}
-
-function auditCell(period) {
-  const { proven, audit, accepted } = period;
+function auditCell({ name, proven, accepted }) {
   const text = visible([proven ? "proven" : "not proven", ...accepted.map((code) => `accepted ${code}`)].join(", "));
-  const title = [audit?.verdict ?? "", ...partLines(period)].map(visible).join("\n");
-  return { node: element("span", { className: proven ? "ok" : "warn", title, textContent: text }), text };
+  const cell = linkTo(text, { period: name, "period.page": null }, "proof-title", "Show why");
+  cell.node.className = proven ? "ok" : "warn";
+  return cell;
 }
 
-function downloadCell(name, period) {
+function downloadCell(period) {
   const button = (kind) => link(kind, () => {
-    save(name, [["period", period], ["adjustments", kind === "adjustments"]], `${name}-${period}-${kind}`, "period-saved");
-  }, [period, kind], `Download the ${kind} of ${visible(period)} as CSV`).node;
-  return { node: element("span", {}, button("statement"), " · ", button("adjustments")), text: JSON.stringify([name, period]) };
+    const file = { one: { name: stated() }, parameters: ofPeriod(period.name, kind === "adjustments"), name: [stated(), period.name, key(), kind] };
+    save(file, find("periods-failed"));
+  }, [period.name, kind], `Download the ${kind} of ${visible(period.name)} as CSV`).node;
+  return { node: element("span", {}, button("statement"), " · ", button("adjustments")), text: period.name };
+}
+
+function numberCells(period, sums) {
+  const answer = later.get(idOf(period));
+  const total = key().length ? answer?.totals?.statement : period.totals[stated()];
+  if (!period.totals[stated()]) return [...numbers(null, sums), stated() ? `it lacks ${stated()}` : "it lacks this key's fields", ""];
+  // No row is no statement of a usage of 0: the name may be misspelt.
+  const cells = key().length && total?.count === 0 ? ["no row", ...sums.map(() => "")] : numbers(total, sums);
+  return [...cells, laterCell(answer, sums), downloadCell(period)];
+}
+
+function showChoices() {
+  const [names, select] = [statedAggregates(), find("statements")];
+  if (select.dataset.names !== names.join()) select.replaceChildren(...names.map((name) => element("option", { textContent: name })));
+  select.dataset.names = names.join();
+  select.value = stated();
+  select.parentElement.hidden = names.length < 2;
+  const hasOlder = listed().length < known.periods.length;
+  if (hasOlder === find("periods-older").hasChildNodes()) return;
+  find("periods-older").replaceChildren(...(hasOlder ? [linkTo("Show older periods", { periods: "all" }, "periods-title").node] : []));
 }
 
 function list() {
-  const { name } = aggregate();
-  const sums = sumsIn(known.periods.map(({ totals }) => totals[name]));
-  show("periods", ["period", "covers", "audit", ...numberHeads(sums), "adjustments", "download"], known.periods.map((period) => ({
+  const sums = sumsIn(known.periods.map(({ totals }) => totals[stated()]));
+  const zones = [...new Set(listed().map(({ zone }) => zone))];
+  showChoices();
+  show("periods", ["period", "covers", "audit", ...numberHeads(sums), "adjustments", "download"], listed().map((period) => ({
     cells: [
-      link(visible(period.name), () => choose(period.name), period.name, "List its adjustments"),
-      rangeName(period.from, period.to), auditCell(period), ...numbers(period.totals[name], sums),
-      ...(period.totals[name] ? [laterCell(name, period.name, sums), downloadCell(name, period.name)] : [`it lacks ${name}`, ""]),
+      linkTo(visible(period.name), { period: period.name, "period.page": null }, "period-title", "List its adjustments"),
+      inZone(period.zone, () => boundsName(period)) + (zones.length > 1 ? ` (${period.zone})` : ""),
+      auditCell(period), ...numberCells(period, sums),
     ],
   })), known.error ?? (known.isRead ? "None yet. The command “surecount close” freezes a period for billing." : LOADING));
-  find("periods-note").textContent = known.periods.length
-    ? known.error ?? `The aggregate ${name}, in ${shownZone()}. A statement never changes; adjustments came after it.` : "";
+  find("periods-note").textContent = !known.periods.length ? "" : known.error ?? [
+    key().length && `Only the ${keyTitle(key())}.`,
+    stated() && `The aggregate ${stated()}${zones.length > 1 ? "" : `, in ${zones[0]}`}.`,
+    "A statement never changes; adjustments came after it.",
+  ].filter(Boolean).join(" ");
 }
 
-function choose(period) {
-  known.chosen = period;
-  find("period").parentElement.hidden = false;
-  find("period-title").focus();
-  showAdjustments();
-}
-
-function showAdjustments() {
-  const [{ name }, period] = [aggregate(), known.chosen];
-  const subject = JSON.stringify([name, period, zone(), state.adjusted]);
-  paceOne(subject, async (isWanted) => {
-    if (known.read !== subject) fill({ rows: [], error: LOADING });
-    known.read = subject;
-    const answer = await askRows(`v1/${name}`, [["period", period], ["adjustments", "true"], ["limit", ROWS]]);
-    if (isWanted()) fill(answer);
-  });
-}
-
-function fill({ rows, totals, notes = [], complete, doubts, error }) {
-  find("period-title").textContent = `Since ${visible(known.chosen)} was closed`;
-  const closedAt = known.periods.find(({ name }) => name === known.chosen)?.closed_at;
-  const [sums, keys] = [sumsIn(Object.values(totals ?? {})), Object.keys(rows[0]?.key ?? {})];
-  show("period", ["total", ...numberHeads(sums)], totals ? [
-    { cells: ["statement", ...numbers(totals.statement, sums)] },
-    { className: "uncounted", cells: ["adjustments", ...numbers(totals.adjustments, sums).map(signed)] },
-    { cells: [totals.now ? "now" : "now: unknown", ...numbers(totals.now, sums)] },
-  ] : [], error);
-  show("adjustments", [`window (${shownZone()})`, ...keys.map((name) => ` ${name}`), "cause", "written", ...numberHeads(sums)], rows.map((row) => ({
-    cells: [
-      startName(aggregate(), row), ...keys.map((name) => shortened(keyText(row.key[name]))),
-      row.adjustment ? `${row.adjustment.id}: ${row.adjustment.reason}` : "late records", localTime(row.at), ...numbers(row, sums).map(signed),
-    ],
-  })), complete ? "Nothing has changed." : "");
-  find("period-notes").classList.toggle("fail", hasDoubts(doubts));
-  find("period-notes").textContent = visible([
-    totals && `Closed at ${localTime(closedAt)}, and read at ${localTime(iso(Date.now()))} ${shownZone()}.`,
-    ...notes.map(sentence),
-  ].filter(Boolean).join(" "));
-}
+find("statements").addEventListener("change", (event) => go({ statements: event.target.value, "period.page": null }));

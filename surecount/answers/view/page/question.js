@@ -1,38 +1,124 @@
 // What the user has chosen, and what the view last said about itself.
-import { DAY_MS, SPANS_MS, localTime, monthName, spanStart } from "./clock.js";
+import { chosen, keyIn } from "./address.js";
+import { DAY_MS, HOUR_MS, SPANS_MS, clockTime, dateAfter, isDate, spanStart } from "./clock.js";
 import { COUNT, cellOf, measuresOf } from "./measures.js";
-import { find, iso } from "./show.js";
+import { find, iso, visible } from "./show.js";
 
 const POINTS = 60;
-// `adjusted` changes with voids and recounts. `key` is a list of fields with their values.
-export const state = { aggregates: [], asOf: {}, adjusted: "", explains: false, key: null, zone: "UTC" };
+// `adjusted` changes with voids and recounts.
+export const state = { aggregates: [], asOf: {}, adjusted: "", explains: false };
 
+// The fields and values whose numbers are shown, such as one customer. Empty on the overview.
+export const key = () => keyIn("key");
+export const fieldsOf = (someKey) => someKey.map(([field]) => field);
+export const hasFields = (one, fields) => fields.every((field) => one.key.includes(field));
+export const countsTheSame = (one, other) => JSON.stringify(one.where) === JSON.stringify(other.where);
 export const withOpen = (one) => (one.running_ms ? [["open", "true"]] : []);
-export const aggregate = () => state.aggregates.find((one) => one.name === find("aggregate").value) ?? state.aggregates[0];
-export const measure = () => measuresOf(aggregate()).find(({ id }) => id === find("column").value) ?? COUNT;
-export const zone = () => state.zone;
+export const choosable = () => state.aggregates.filter((one) => hasFields(one, fieldsOf(key())));
+
+// The aggregate in the chooser. By default, the one with the longest running totals.
+export function chosenAggregate() {
+  const some = choosable();
+  const [longestRunning] = some.filter((one) => one.running_ms).sort((a, b) => b.window_ms - a.window_ms);
+  return some.find((one) => one.name === chosen("aggregate")) ?? longestRunning ?? some[0] ?? state.aggregates[0];
+}
+
+export const zone = () => chosen("zone") || chosenAggregate().zone;
+
+// The longest span at whose starts the chosen days begin and end; null if none are chosen.
+function spanOfDays() {
+  const bounds = days().filter(([name]) => name !== "zone").map(([, date]) => date);
+  if (!bounds.length) return null;
+  if (bounds.every((date) => date.endsWith("-01-01"))) return "year";
+  if (bounds.every((date) => date.endsWith("-01"))) return "month";
+  return bounds.every((date) => new Date(date).getUTCDay() === 1) ? "week" : "day";
+}
+
+// Whether an aggregate's windows fit into a span. In another zone than its own, the view has the last word.
+export const fits = (one, span) => !span || (one.spans.includes(span) && !one.key.includes(span) && (one.zone === zone() || one.window_ms <= HOUR_MS));
+export const fitsDays = (one) => fits(one, spanOfDays());
+
+// The aggregate that knows most about the chosen key by a span and some further fields, or undefined.
+// With `isForDays`, it should also have all of the chosen days.
+export function bestFor({ span = null, fields = [], isForDays = true, mayDiffer = false }) {
+  const own = chosenAggregate();
+  const [first, last] = isForDays && spanOfDays() ? [chosen("first"), chosen("last")] : ["", ""];
+  const closedUntil = clockTime(state.asOf.watermark) ?? "";
+  const isStillOpen = Boolean(first || last) && !(last && dateAfter(last, 1) <= closedUntil);
+  const mayBeDeleted = (one) => one.keep_ms && !(Date.parse(first) > Date.parse(state.asOf.watermark) - one.keep_ms + DAY_MS);
+  const ranks = (one) => [
+    isForDays && !fitsDays(one),
+    !countsTheSame(one, own),
+    mayBeDeleted(one) ? 1 / one.keep_ms : 0,
+    isStillOpen && !one.running_ms ? Math.max(one.window_ms, DAY_MS) : 0,
+    -one.window_ms, // long windows are quickest to add up
+    one !== own,
+    !one.running_ms,
+    one.key.length,
+  ];
+  const compare = (a, b) => ranks(a).map((rank, at) => rank - ranks(b)[at]).find(Boolean) ?? 0;
+  const usable = own.isFormer ? [own] : choosable().filter((one) => !one.isFormer && (mayDiffer || countsTheSame(one, own)));
+  return usable.filter((one) => hasFields(one, fields) && fits(one, span)).sort(compare)[0];
+}
+
+// The chosen aggregate, unless the chosen days would cut its windows, and another one has the same records.
+export function aggregate() {
+  const own = chosenAggregate();
+  const other = fitsDays(own) ? own : bestFor({ fields: own.key });
+  return other && fitsDays(other) ? other : own;
+}
+
+// A note for a box whose numbers are from another aggregate than the chosen one.
+export function sourceOf(one) {
+  if (one === chosenAggregate()) return "";
+  return `From the aggregate ${one.name}${countsTheSame(one, chosenAggregate()) ? "" : ", which counts other records"}.`;
+}
+
+export const showable = (one) => [COUNT, ...measuresOf(one)].filter(({ isNumber }) => isNumber);
+
+export function measure(one = aggregate()) {
+  const some = showable(one);
+  return some.find(({ id }) => id === chosen("show")) ?? some.find(({ kind }) => kind === "sum") ?? COUNT;
+}
+
+// Bars that would cut windows cannot be chosen, nor those that the API would take for a key field.
+// In another zone, the view says whether they fit.
+export const isSpanOf = (one, name) => name === "window"
+  || (Object.hasOwn(SPANS_MS, name) && !one.key.includes(name) && (zone() !== one.zone || one.spans.includes(name)));
+export const span = () => (isSpanOf(aggregate(), chosen("each")) ? chosen("each") : "window");
+export const spanMs = () => SPANS_MS[span()] ?? aggregate().window_ms;
+
 // What was asked may have changed before the answer arrives.
-export const question = () => [zone(), ...["aggregate", "column", "span", "first", "last"].map((id) => find(id).value)].join(" ");
-export const spanMs = () => SPANS_MS[find("span").value] ?? aggregate().window_ms;
-export const areMonths = (one, span = "window") => span === "month" || (span === "window" && one.window.startsWith("1 month"));
-// The start of a row of this span; a month has its name.
-export const startName = (one, row, span) => (areMonths(one, span) && monthName(Date.parse(row.start))) || localTime(row.start);
-export const keyHeads = (one) => one.key.map((name) => ` ${name}`);
+export const question = () => JSON.stringify([key(), aggregate().name, chosenAggregate().name, measure().id, span(), days(), problem()]);
+export const keyHeads = (fields) => fields.map((name) => ` ${name}`);
 export const measureHeads = (one) => [COUNT, ...measuresOf(one)].map(({ head }) => head);
 export const measureCells = (one, row) => [COUNT, ...measuresOf(one)].map((each) => cellOf(row, each));
 
+// Why the question has no answer, or "".
+export function problem() {
+  if (!choosable().length) return `No aggregate has ${visible(fieldsOf(key()).join(" and "))} in its key.`;
+  for (const name of ["first", "last"]) {
+    // A browser gives no value for a date such as 31 February.
+    if (find(name).validity.badInput) return `The ${name} day is incomplete, or not in the calendar.`;
+    if (chosen(name) && !isDate(chosen(name))) return `The ${name} day, ${visible(chosen(name))}, is no date of the years 1970 to 9999.`;
+  }
+  return chosen("last") && chosen("last") < chosen("first") ? "The last day is before the first day." : "";
+}
+
 // The zone and the chosen days as parameters. The last day is included.
 export function days() {
-  const bounds = [["from", find("first").valueAsNumber], ["to", find("last").valueAsNumber + DAY_MS]];
-  return [["zone", zone()], ...bounds.filter(([, ms]) => !Number.isNaN(ms)).map(([name, ms]) => [name, iso(ms).slice(0, 10)])];
+  const parameters = [["zone", zone()]];
+  if (isDate(chosen("first"))) parameters.push(["from", chosen("first")]);
+  if (isDate(chosen("last"))) parameters.push(["to", dateAfter(chosen("last"), 1)]);
+  return parameters;
 }
 
 // Without a first day, the last spans. From the start of one, or else the first bar would show a part of it.
 export function range() {
-  const [chosen, span] = [new Map(days()), find("span").value];
-  const end = chosen.get("to") ?? aggregate().end ?? state.asOf.watermark;
-  if (chosen.has("from") || !end) return [...chosen];
+  const given = new Map(days());
+  const end = given.get("to") ?? aggregate().end ?? state.asOf.watermark;
+  if (given.has("from") || !end) return [...given];
   const at = Math.max(0, Date.parse(end) - POINTS * spanMs());
   // The view moves a bound to the next window. A millisecond earlier, it is never a midnight that could be refused.
-  return [["from", span === "window" ? iso(at - (at % spanMs()) - 1) : spanStart(span, at)], ...chosen];
+  return [["from", span() === "window" ? iso(at - (at % spanMs()) - 1) : spanStart(span(), at)], ...given];
 }

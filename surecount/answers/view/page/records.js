@@ -1,13 +1,17 @@
-// The records behind a window, each with its account.
+// The records behind a number, each with its account, page by page.
+import { chosen, keyIn } from "./address.js";
 import { askRows, keyParameter } from "./api.js";
-import { localTime, shownZone } from "./clock.js";
-import { keysName } from "./key_names.js";
-import { startName, state } from "./question.js";
-import { element, find, iso, keyText, link, marked, number, plural, sentence, shortened, show, visible } from "./show.js";
+import { HOUR_MS, localTime, shownZone } from "./clock.js";
+import { boundsName, daysOf, rowName } from "./covered.js";
+import { keyTitle, keysName } from "./key_names.js";
+import { linkTo } from "./links.js";
+import { pageIn, showPages } from "./pages.js";
+import { state, zone } from "./question.js";
+import { element, find, iso, keyText, number, sentence, shortened, show, visible } from "./show.js";
 
 const VERDICTS = { adds_up: ["ok", "They add up."], open: ["warn", "Still open."], deleted: ["warn", "Incomplete."], differs: ["fail", "They do not add up."] };
 const COUNTED = ["result", "correction", "counted"];
-const RECORDS = 500;
+const RECORDS = 200;
 const READING = "Reading the records from Kafka …";
 let shown = null;
 
@@ -20,44 +24,74 @@ function say(className, verdict, text, notes = []) {
 
 export const canExplain = (one) => state.explains && !one.isFormer;
 
-// A row over all keys has no end. A millisecond after its start asks for this window alone.
-export const explain = (one, key, row) => showRecords(one, key, [["from", row.start], ["to", row.end ?? iso(Date.parse(row.start) + 1)]]);
-
-// The start of a window is a button that lists its records.
-export function windowCell(one, key, row) {
-  const text = marked(row, startName(one, row));
-  return canExplain(one) ? link(text, () => explain(one, key, row), [one.name, key, row.start, row.end], "List the records") : text;
+// The bounds of a row. A window over all keys has no end: a millisecond after its start asks for this window alone.
+export function boundsOf(one, row, span = "window", covers = {}) {
+  const days = span === "window" ? null : daysOf(one, row, span, covers);
+  if (days) return { from: days[0], to: days[1], zone: zone() };
+  return { from: row.start, to: row.end ?? iso(Date.parse(row.start) + (span === "hour" ? HOUR_MS : 1)) };
 }
 
-// Only the last click counts.
-export function showRecords(one, key, bounds) {
-  const { name } = one;
-  const whose = key.map(([field, value]) => `${visible(field)} ${shortened(keyText(value))}`).join(", ") || `all ${keysName(one)}`;
-  shown = { path: `v1/${name}`, parameters: [...key.map(keyParameter), ...bounds] };
-  find("records").parentElement.hidden = false;
-  find("records-of").textContent = `${name}, ${whose}: from ${localTime(new Map(bounds).get("from"))} ${shownZone()}`;
-  find("records").hidden = true;
-  say("", "", READING);
-  find("records-title").focus();
-  followRecords();
+// The changes of the address that list records. With a `cause`, only those that are late, or of a void or recount.
+export const toRecords = (one, key, bounds, cause = null) => ({
+  records: one.name, "records.key": key, "records.from": bounds.from, "records.to": bounds.to, "records.zone": bounds.zone, "records.cause": cause,
+});
+
+export const recordsLink = (text, one, key, bounds, cause) => linkTo(text, toRecords(one, key, bounds, cause), "records-title", "List the records");
+
+// The time of a window is a link to its records.
+export const windowCell = (one, key, row, text = rowName(one, row)) => (canExplain(one) ? recordsLink(text, one, key, boundsOf(one, row)) : text);
+
+// A correction or an adjustment leads to its events. A rebuild has counted all of the window again.
+export function causeLink(text, one, row) {
+  if (!one || !canExplain(one)) return text;
+  const cause = row.adjustment?.id ?? "late";
+  return recordsLink(visible(text), one, Object.entries(row.key ?? {}), boundsOf(one, row), /^(late$|void-|recount-)/.test(cause) ? cause : null);
+}
+
+function describe(one, covers) {
+  const cause = chosen("records.cause");
+  const whose = keyTitle(keyIn("records.key")) || `All ${keysName(one)}`;
+  const time = covers?.from ? `Covers ${boundsName(covers)} (${shownZone()}), in the aggregate ${one.name}.` : "";
+  const which = cause === "late" ? "Only records that came late, or may have, are listed." : `Only the records that ${visible(cause)} has changed are listed.`;
+  const all = linkTo("List all", { "records.cause": null, "records.page": null }, "records-title").node;
+  find("records-of").replaceChildren(`${whose.replace(/^./, (letter) => letter.toUpperCase())}. ${time}`, ...(cause ? [` ${which} `, all] : []));
 }
 
 // Reads the records again when the view's numbers for them change, or else the page would show two totals of a window.
-export async function followRecords() {
+export async function showRecords() {
+  const one = state.aggregates.find(({ name }) => name === chosen("records"));
+  find("records").parentElement.hidden = !one;
+  if (!one) {
+    shown = null;
+    return;
+  }
+  const given = (names) => names.map((name) => [name, chosen(`records.${name}`)]).filter(([, text]) => text);
+  const parameters = [...keyIn("records.key").map(keyParameter), ...given(["from", "to", "zone"])];
+  const skipped = (pageIn("records.page") - 1) * RECORDS;
+  const page = [...given(["cause"]), ["limit", RECORDS], ["after", skipped]];
+  const subject = JSON.stringify([one.name, parameters, page, zone()]);
+  if (shown?.subject !== subject) {
+    shown = { subject };
+    describe(one);
+    find("records").hidden = true;
+    find("records-pages").replaceChildren();
+    say("", "", READING);
+  }
   const asked = shown;
-  if (!asked) return;
-  const { rows } = await askRows(asked.path, [...asked.parameters, ["group_by", "window"]]);
+  const { rows, covers } = await askRows(`v1/${one.name}`, [...parameters, ["group_by", "window"]]);
   const numbers = JSON.stringify([rows, state.adjusted]);
   if (asked !== shown || asked.isReading || asked.numbers === numbers) return;
+  if (asked.numbers) say("", "", READING);
+  else describe(one, covers);
   Object.assign(asked, { numbers, isReading: true });
-  say("", "", READING);
-  askRows(`${asked.path}/explain`, [...asked.parameters, ["limit", RECORDS]]).then((answer) => {
+  askRows(`v1/${one.name}/explain`, [...parameters, ...page]).then((answer) => {
     asked.isReading = false;
-    if (asked === shown) fill(answer);
+    if (answer.isPassing) asked.numbers = null; // so that they are asked for again
+    if (asked === shown) fill(answer, skipped);
   });
 }
 
-function fill(answer) {
+function fill(answer, skipped) {
   find("records").hidden = Boolean(answer.error);
   if (answer.error) return say("fail", "No answer.", answer.error);
   const accounts = Object.entries(answer.accounts).map(([name, records]) => `${number(records)} ${name}`).join(", ");
@@ -66,15 +100,10 @@ function fill(answer) {
     : `The records that count: ${totals(answer.listed)}. Results and corrections: ${totals(answer.written)}.`;
   say(...(VERDICTS[answer.verdict] ?? ["warn", answer.verdict]), why + compared, [
     accounts && `Accounts: ${accounts}.`,
-    answer.more && `The command “surecount explain” lists ${plural(answer.more, "more record")}.`,
     ...answer.notes.map(sentence),
   ]);
   list(answer);
-}
-
-export function hideRecords() {
-  shown = null;
-  find("records").parentElement.hidden = true;
+  showPages("records", "Records", { skipped, shown: answer.records.length, more: answer.more });
 }
 
 function list({ records, key }) {

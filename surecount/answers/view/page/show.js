@@ -1,5 +1,4 @@
 // Texts, numbers and tables of the page. Nothing that comes from records is ever markup.
-import { localTime } from "./clock.js";
 
 const KEY_LENGTH = 40;
 export const LOADING = "Loading …";
@@ -28,7 +27,7 @@ export const plural = (count, noun) => `${number(count)} ${noun}${Math.abs(count
 export const signed = (value) => (Number(value) > 0 ? "+" : "") + number(value);
 export const sentence = (text) => `${text.charAt(0).toUpperCase()}${text.slice(1)}.`;
 export const isPartial = (row) => Boolean(row.partial && !row.partial_measures);
-export const marked = (row, start = localTime(row.start)) => start + (isPartial(row) ? " (partial)" : "") + (row.open ? " (so far)" : "");
+export const marked = (row, time) => time + (isPartial(row) ? " (partial)" : "") + (row.open ? " (so far)" : "");
 export const iso = (ms) => new Date(ms).toISOString();
 
 export function element(name, properties = {}, ...children) {
@@ -75,9 +74,6 @@ export function show(id, heads, rows, empty) {
   fit(container);
   widths.observe(container);
 }
-
-// Replaces tables by a sentence.
-export const say = (ids, text) => ids.forEach((id) => show(id, [], [], text));
 
 // A table that is wider than its place becomes a block for each row, so that no number is cut off.
 function fit(container) {

@@ -96,7 +96,7 @@ def test_two_searches_run_at_once_and_block_no_other_question(tmp_path: Path, mo
     def search(*_: object, **__: object) -> dict[str, Any]:
         begun.release()
         assert may_end.wait(120)
-        return {"records": []}
+        return {"records": [], "more": 0}
 
     monkeypatch.setattr(explaining, "explain", search)
     with served(pipeline) as url, ThreadPoolExecutor(2) as threads:
