@@ -1,28 +1,77 @@
-"""The CSV files that the view serves. Statements and their adjustments have the same heads, and local times."""
+"""The CSV files that the view serves. Each waits on disk, so that a slow client holds neither memory nor a snapshot."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+import tempfile
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import ExitStack, closing
+from dataclasses import dataclass, replace
+from typing import IO
 
-from surecount._util.spreadsheet import Cell
+from surecount._util.spreadsheet import csv_line
+from surecount.answers.view import queries
+from surecount.answers.view.database import UnavailableError
 from surecount.answers.view.period_adjustments import CAUSE_HEADS, cause_cells, sums_in
 from surecount.answers.view.queries import Query
+from surecount.answers.view.row_files import CsvFile
 from surecount.answers.view.sheets import cells_of, columns_of, is_text
-from surecount.answers.view.snapshots import Answer
+from surecount.answers.view.snapshots import Answer, Into
 from surecount.answers.view.spans import local_time
 from surecount.answers.view.tables import COUNT
 
-Sheet = tuple[list[str], Iterable[list[Cell]]]
-"""The heads and the rows of a file."""
+_CHUNK_BYTES = 1 << 16
 
 
-def sheet_of_windows(query: Query, answer: Answer) -> Sheet:
-    """Windows or groups, as ``query --csv`` prints them."""
-    columns = columns_of(query, answer.rows)
-    return [*columns], cells_of(answer.rows, columns, query.zone_name)
+@dataclass(frozen=True)
+class Download:
+    """A temporary file without a name, its size in bytes, and the answer that it has."""
+
+    answer: Answer
+    size: int
+    _file: IO[bytes]
+
+    def chunks(self) -> Iterator[bytes]:
+        """Read the file, and then delete it."""
+        with self._file as file:
+            file.seek(0)
+            while chunk := file.read(_CHUNK_BYTES):
+                yield chunk
 
 
-def sheet_of_adjustments(query: Query, answer: Answer) -> Sheet:
+def of_windows(ask: Callable[[Query, Into], Answer], query: Query) -> Download:
+    """All windows or groups of a question, as ``query --csv`` prints them. Raises SurecountError."""
+    with closing(CsvFile(query)) as rows:
+        answer = ask(replace(query, limit=queries.MAX_CSV_ROWS), rows.write)
+        return _saved(answer, rows.text())
+
+
+def of_adjustments(ask: Callable[[Query], Answer], query: Query) -> Download:
+    """All adjustments of a question, under the heads of their statement. Raises SurecountError."""
+    answer = ask(replace(query, limit=queries.MAX_CSV_ROWS))
+    return _saved(answer, _lines_of_adjustments(query, answer))
+
+
+def _saved(answer: Answer, texts: Iterable[str]) -> Download:
+    """A file cannot say that it is cut, so too many rows are an error."""
+    if answer.next is not None:
+        raise queries.BadQueryError(
+            f"the file would have more than {queries.MAX_CSV_ROWS:,} rows",
+            "ask for a shorter time or a longer span, or run `surecount query --csv`",
+        )
+    try:
+        with ExitStack() as unless_saved:
+            file = unless_saved.enter_context(tempfile.TemporaryFile())
+            file.writelines(text.encode() for text in texts)
+            file.flush()
+            unless_saved.pop_all()
+    except OSError as error:
+        raise UnavailableError(
+            f"the file cannot be kept in {tempfile.gettempdir()}: {error.strerror}", "free space there, or set TMPDIR"
+        ) from None
+    return Download(answer, file.tell(), file)
+
+
+def _lines_of_adjustments(query: Query, answer: Answer) -> Iterator[str]:
     """Those columns of the statement that an adjustment has, and then its cause."""
     columns = {
         head: column
@@ -36,12 +85,9 @@ def sheet_of_adjustments(query: Query, answer: Answer) -> Sheet:
     heads = [*columns]
     for head in (*CAUSE_HEADS, *(["local_at"] if has_local_times else [])):
         heads.append(f"adjustment.{head}" if head in columns else head)  # a field keeps its name
-
-    def rows() -> Iterator[list[Cell]]:
-        for row, cells in zip(answer.rows, cells_of(answer.rows, columns, query.zone_name), strict=True):
-            cells.extend(cause_cells(row))
-            if has_local_times:
-                cells.append(row["at"] and local_time(row["at"], query.zone_name))
-            yield cells
-
-    return heads, rows()
+    yield csv_line(heads)
+    for row, cells in zip(answer.rows, cells_of(answer.rows, columns, query.zone_name), strict=True):
+        cells.extend(cause_cells(row))
+        if has_local_times:
+            cells.append(row["at"] and local_time(row["at"], query.zone_name))
+        yield csv_line(cells)

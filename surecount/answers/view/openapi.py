@@ -180,7 +180,9 @@ def _asked(aggregate: Aggregate, *, single: bool = False) -> list[dict[str, Any]
         _parameter("after", "`next` of the page before", _TEXT),
         _parameter("period", "answer as of the closing of this period", _TEXT),
         _parameter("adjustments", "with `period`: list what came since", {"type": "boolean", "default": False}),
-        _parameter("open", "include open windows; the aggregate needs `running`", {"type": "boolean", "default": False}),
+        _parameter(
+            "open", "include open windows; the aggregate needs `running`", {"type": "boolean", "default": False}
+        ),
         _parameter("at_least", "MEASURE=N: only rows that have reached this number", {"type": "array", "items": _TEXT}),
     ]
     return [one for one in found if not single or one["name"] in ("key", "from", "to", "zone", "limit", "after")]

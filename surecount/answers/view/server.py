@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import hashlib
 import hmac
 import json
@@ -9,7 +10,8 @@ import threading
 from codecs import BOM_UTF8
 from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping
 from contextlib import contextmanager
-from dataclasses import asdict, replace
+from dataclasses import asdict
+from functools import partial
 from itertools import groupby
 from operator import attrgetter
 from pathlib import Path
@@ -18,14 +20,12 @@ from typing import Any
 from starlette.applications import Starlette
 from starlette.concurrency import run_in_threadpool
 from starlette.requests import Request
-from starlette.responses import FileResponse, Response
+from starlette.responses import FileResponse, Response, StreamingResponse
 from starlette.routing import Route
 
-from surecount._util.spreadsheet import csv_line
-from surecount.answers.view import queries
+from surecount.answers.view import downloads, queries
 from surecount.answers.view.answers import Answer, Answers, AsOf, NotYetError
 from surecount.answers.view.database import UnavailableError, secret
-from surecount.answers.view.downloads import sheet_of_adjustments, sheet_of_windows
 from surecount.answers.view.explaining import ForbiddenError, ReadHistory, check_enabled, explained
 from surecount.answers.view.key_search import LONGEST_TEXT, search_keys
 from surecount.answers.view.openapi import document
@@ -37,6 +37,8 @@ from surecount.model.spec import Aggregate
 
 _EXPLAINS_AT_ONCE = 2
 _PERIODS_AT_ONCE = 8
+_FILES_AT_ONCE = 2
+"""Further downloads wait without a thread, until the rows of these are on disk."""
 _OF_TOTALS = ("group_by", "order", "period", "adjustments", "open", "at_least")
 
 PAGE = Path(__file__).parent / "page"
@@ -134,10 +136,19 @@ def application(answers: Answers, token_file: Path, about: About = dict, read_hi
     def download(request: Request) -> Response:
         (period, adjustments), without = _period(request), ("limit", "after")
         if period is None:
-            return _csv(answers.ask, _parse(answers, request, without=without))
+            query = _parse(answers, request, without=without)
+            return _csv(query, downloads.of_windows(answers.ask, query))
         with of_periods.taken():
             query = periods.parse(period, request.path_params["aggregate"], **_texts(request, without))
-            return _csv(lambda whole: periods.ask(period, whole, adjustments), query, adjustments=adjustments)
+            if adjustments:
+                return _csv(query, downloads.of_adjustments(partial(periods.ask, period, adjustments=True), query))
+            return _csv(query, downloads.of_windows(lambda whole, into: periods.ask(period, whole, into=into), query))
+
+    making_files, guarded_download = asyncio.Semaphore(_FILES_AT_ONCE), guarded(download)
+
+    async def download_in_turn(request: Request) -> Response:
+        async with making_files:
+            return await guarded_download(request)
 
     def explain(request: Request) -> Response:
         check_enabled(pipeline)
@@ -189,7 +200,7 @@ def application(answers: Answers, token_file: Path, about: About = dict, read_hi
         Route("/v1/periods.json", guarded(closed)),
         Route("/v1/{aggregate}", guarded(ask)),
         Route("/v1/{aggregate}/corrections", guarded(history)),
-        Route("/v1/{aggregate}/csv", guarded(download)),
+        Route("/v1/{aggregate}/csv", download_in_turn),
         Route("/v1/{aggregate}/explain", guarded(explain)),
         *(Route(path, file) for path in _FILES),
     ]
@@ -222,23 +233,16 @@ def _former(answers: Answers, aggregate: Aggregate) -> dict[str, Any]:
     return _described(aggregate) | {"end": newest[0]["end"] if newest else None}
 
 
-def _csv(ask: Callable[[queries.Query], Answer], query: queries.Query, *, adjustments: bool = False) -> Response:
-    """All rows of a question. A file cannot say that it is cut, so too many rows are an error."""
-    answer = ask(replace(query, limit=queries.MAX_CSV_ROWS))
-    if answer.next is not None:
-        raise queries.BadQueryError(
-            f"the file would have more than {queries.MAX_CSV_ROWS:,} rows",
-            "ask for a shorter time or a longer span, or run `surecount query --csv`",
-        )
-    heads, cells = sheet_of_adjustments(query, answer) if adjustments else sheet_of_windows(query, answer)
-    text = csv_line(heads) + "".join(map(csv_line, cells))
+def _csv(query: queries.Query, download: downloads.Download) -> Response:
+    answer = download.answer
     headers = {"Content-Disposition": f'attachment; filename="{query.aggregate.name}.csv"'}
+    headers["Content-Length"] = str(download.size)
     if answer.covers is not None:
         bounds = {"Covers-From": answer.covers.since, "Covers-To": answer.covers.until}
         headers |= {name: at for name, at in bounds.items() if at is not None}
     if notes := answer.notes:
         headers["Notes"] = " ".join(". ".join(notes).split()).encode("ascii", "backslashreplace").decode()
-    return Response(text, headers=_HEADERS | headers, media_type="text/csv")
+    return StreamingResponse(download.chunks(), headers=_HEADERS | headers, media_type="text/csv")
 
 
 def _token(file: Path | str | None) -> bytes | None:

@@ -16,7 +16,7 @@ from typing import Any
 import pytest
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 from jsonschema import validate
-from playwright.sync_api import Browser, Locator, Page, expect
+from playwright.sync_api import Browser, Page, expect
 
 from surecount._util.http_server import Server, listen
 from surecount._util.waiting import wait_until
@@ -39,6 +39,7 @@ from surecount.model.config import Pipeline
 from surecount.operate.doctor.ask_kafka import settings_of
 from surecount.operate.doctor.facts import Facts
 from tests.support import healthy_pipeline as healthy
+from tests.support.browsed import cells, downloaded, section
 from tests.support.chromium import PHONE, SCREEN, cut_off, is_light, running_chromium
 from tests.support.filled_view import TOKEN, app_of, fill, get, result, served, shop
 from tests.support.installed import needs_chromium
@@ -53,7 +54,7 @@ expect.set_options(timeout=60_000)
 MINUTES = 60
 NINE_MS = int(datetime(2026, 1, 31, 9, tzinfo=UTC).timestamp()) * 1000
 JSON = "application/json"
-TOP_OF_TWO, ONE_OF_TWO = "Top by customer and shard", "One customer and shard"
+TOP_OF_TWO, WINDOWS = "Top by customer and shard", "Windows and corrections"
 CUSTOMERS = ("ada", "bob", "eve", "kim", "leo", "max", "mia", "noa", "pia", "tom", "uma", "zoe")
 REJECTS = (
     reject(reason="mistyped_field", detail="'amount' is a string, and not an integer"),
@@ -135,31 +136,24 @@ def opened(browser: Browser, pipeline: Pipeline, facts: Facts = healthy.FACTS, *
         assert errors == []
 
 
-def section(page: Page, name: str) -> Locator:
-    return page.get_by_role("region", name=name, exact=True)
-
-
-def cells(page: Page, name: str) -> list[list[str]]:
-    """The cells of a section's table."""
-    table = section(page, name).get_by_role("table").first
-    expect(table).to_be_visible()
-    rows = "one => [...one.tBodies[0].rows].map(row => [...row.cells].map(cell => cell.innerText))"
-    found: list[list[str]] = table.evaluate(rows)
-    return found
+def open_key(page: Page, value: str) -> None:
+    """Open the view of a key, from the first table that has it."""
+    page.get_by_role("link", name=value).first.click()
 
 
 def test_numbers_are_exact_and_corrections_are_shown_as_such(browser: Browser, pipeline: Pipeline) -> None:
     large = 123 * 10**37 + 1
     fill(pipeline, pipeline.view, [record("new", 59, 3, large), record("new", 59, 2, -5, late_ms=1_500)])
     with opened(browser, pipeline) as page:
-        expect(section(page, "Top customers").get_by_role("button").first).to_have_text("new")  # by its sum
+        expect(section(page, "Top customers").get_by_role("link").first).to_have_text("new")  # by its sum
         assert cells(page, "Top customers")[0][:3] == ["new", "5", f"{large - 5:,}"]
-        page.get_by_role("button", name="new").click()
-        expect(section(page, "One customer").get_by_role("table")).to_contain_text("correction")
-        assert [row[:3] for row in cells(page, "One customer")] == [
+        open_key(page, "new")
+        expect(section(page, WINDOWS).get_by_role("table")).to_contain_text("correction")
+        assert [row[:3] for row in cells(page, WINDOWS)] == [
             ["2026-01-31 09:59", "5", f"{large - 5:,}"],
             ["with a correction, 1.5 s late", "2", "-5"],
         ]
+        page.go_back()
         [[name, results, corrections, rejected]] = cells(page, "Books")
         assert (name, rejected) == ("per_customer", "2") and int(corrections) > 100 < int(results.replace(",", ""))
         assert [row[:3] for row in cells(page, "Rejects")] == [["mistyped_field", "1", "0"], ["not_json", "1", "1"]]
@@ -180,16 +174,17 @@ def test_adjustments_are_shown_with_their_reason_and_voids_in_the_books(browser:
     ]
     fill(pipeline, pipeline.view, [*encoded(*results), *voids])
     with opened(browser, pipeline) as page:
-        page.get_by_role("button", name="ada").click()
-        expect(section(page, "One customer")).to_contain_text("surecount void --settle")
-        assert cells(page, "One customer") == [
+        open_key(page, "ada")
+        expect(section(page, WINDOWS)).to_contain_text("surecount void --settle")
+        assert cells(page, WINDOWS) == [
             ["2026-01-31 09:01", "", "", "", ""],
             ["with adjustment void-2: a test order", "-1", "-10", "-1.90", ""],
             ["2026-01-31 09:00", "1", "1", "0.19", "9 (unsettled)"],
             [f"with adjustment void-1: {markup}", "-1", "-9", "-1.71", ""],
         ]
+        assert section(page, WINDOWS).get_by_role("table").get_by_role("link").count() == 0
+        page.get_by_role("link", name="Overview").click()
         assert cells(page, "Books") == [["per_customer", "3", "-2", "2", "0"]]
-        assert section(page, "One customer").get_by_role("table").get_by_role("button").count() == 0
         page.get_by_role("combobox", name="Show").select_option("records")
         expect(page.locator(".u-legend")).to_contain_text("changed since the result")
         assert "late" not in section(page, "Over time").text_content()
@@ -259,9 +254,9 @@ def test_a_window_lists_its_records_at_a_click(browser: Browser, broker: Stack, 
     orders += [{"customer": who, "amount": 30, "ts": NINE_MS + 59 * 60_000} for who in CUSTOMERS[1:7] for _ in range(5)]
     pipeline = counted(broker, tmp_path, "shop", sorted(orders, key=lambda order: order["ts"]))
     with opened(browser, pipeline) as page:
-        history, records = section(page, "One customer"), section(page, "Records")
-        page.get_by_role("button", name="ada").click()
-        history.get_by_role("button", name="2026-01-31 09:59").click()
+        history, records = section(page, WINDOWS), section(page, "Records")
+        open_key(page, "ada")
+        history.get_by_role("link", name="2026-01-31 09:59").click()
         expect(records.get_by_role("status")).to_contain_text(
             "They add up. The records that count: count 3, amount 139"
         )
@@ -273,9 +268,11 @@ def test_a_window_lists_its_records_at_a_click(browser: Browser, broker: Stack, 
         records.get_by_text("show").first.click()
         expect(records.locator("pre").first).to_contain_text(markup)
 
+        page.get_by_role("link", name="Overview").click()
+        expect(page.locator("#bars")).to_be_visible()
         bars = page.locator(".u-over")
         bars.click(position={"x": bars.evaluate("one => one.clientWidth") - 5, "y": 50})
-        expect(records).to_contain_text("all customers: from 2026-01-31 09:59")
+        expect(records).to_contain_text("All customers. Covers 2026-01-31 09:59 to 2026-01-31 10:00")
         expect(records.get_by_role("status")).to_contain_text("They add up.")
         assert {row[1] for row in cells(page, "Records")} == {*CUSTOMERS[:7]}
         page.set_viewport_size(PHONE)
@@ -291,19 +288,19 @@ def test_a_difference_is_shown_and_the_keyboard_works(browser: Browser, broker: 
     markup, large = "<img src=x onerror=alert(1)>", 10**30 + 1
     pipeline = counted(broker, tmp_path, "odd", [{"customer": markup, "amount": large, "ts": NINE_MS}])
     with opened(browser, pipeline) as page:
-        records, window = section(page, "Records"), section(page, "One customer").get_by_role("button", name="09:00")
-        page.get_by_role("button", name=markup).click()
+        records, window = section(page, "Records"), section(page, WINDOWS).get_by_role("link", name="09:00")
+        open_key(page, markup)
         window.focus()
         page.keyboard.press("Enter")
         expect(records.get_by_role("heading")).to_be_focused()
-        expect(records).to_contain_text(f"customer {markup}")
+        expect(records).to_contain_text(f"Customer {markup}")
         expect(records.get_by_role("table")).to_contain_text(str(large))
 
         [result] = read_committed(pipeline, pipeline.topics.results)
         producer = Producer(clients.properties(pipeline.kafka))
         producer.produce(pipeline.topics.corrections, result.value()[:-1] + b',"late_by_ms":5}', result.key())
         assert not producer.flush(60)
-        window.click()
+        page.reload()
         expect(records.get_by_role("status")).to_contain_text("They do not add up.")
         expect(records.get_by_role("status")).to_contain_text(f"Results and corrections: count 2, amount {2 * large:,}")
 
@@ -338,9 +335,9 @@ def test_a_closed_period_and_its_adjustments_are_served_and_shown(
             [10, 10],
             [5],
         ]
-        for question, head, expected in (("", "amount", ["10", "10"]), ("&adjustments=true", "sum.amount", ["5"])):
+        for question, expected in (("", ["10", "10"]), ("&adjustments=true", ["5"])):
             rows = csv.DictReader(get(f"{url}{path}/csv?period=first{question}").text.splitlines())
-            assert [row[head] for row in rows] == expected
+            assert [row["amount"] for row in rows] == expected
         known = {"If-None-Match": get(f"{url}{path}?period=first").headers["ETag"]}
         assert get(f"{url}{path}?period=first", headers=known).status_code == 304
         assert get(f"{url}{path}?period=second").status_code == 400
@@ -357,27 +354,23 @@ def test_a_closed_period_and_its_adjustments_are_served_and_shown(
             page.set_viewport_size(size)
             expect(section(page, "Closed periods")).to_be_in_viewport(ratio=1)
         page.screenshot(path=KEPT_LOGS / "view-page" / "periods.png", full_page=True)
-        page.get_by_role("button", name="first").click()
+        page.get_by_role("link", name="first").click()
         since = "Since first was closed"
         assert cells(page, since) == [
             ["statement", "2", "0", "20"],
             ["adjustments", "+1", "0", "+5"],
             ["now", "3", "0", "25"],
         ]
-        with page.expect_download() as download:
-            page.get_by_role("button", name="statement").click()
-        assert [row["amount"] for row in csv.DictReader(download.value.path().read_text().splitlines())] == ["10", "10"]
-        with page.expect_download() as download:
-            page.get_by_role("button", name="adjustments").click()
-        assert [row["sum.amount"] for row in csv.DictReader(download.value.path().read_text().splitlines())] == ["5"]
+        for kind, expected in (("statement", ["10", "10"]), ("adjustments", ["5"])):
+            assert [row["amount"] for row in downloaded(page.get_by_role("button", name=kind))] == expected
 
 
 def test_a_correction_changes_every_number_of_its_window(browser: Browser, broker: Stack, tmp_path: Path) -> None:
     pipeline = counted(broker, tmp_path, "changed", [{"customer": "ada", "amount": 15_806, "ts": NINE_MS}])
     with opened(browser, pipeline) as page:
         page.get_by_role("combobox", name="Show").select_option("sum of amount")
-        page.get_by_role("button", name="ada").click()
-        section(page, "One customer").get_by_role("button", name="09:00").click()
+        open_key(page, "ada")
+        section(page, WINDOWS).get_by_role("link", name="09:00").click()
         expect(section(page, "Records")).to_contain_text("Results and corrections: count 1, amount 15,806")
         [result] = read_committed(pipeline, pipeline.topics.results)
         late = result.value().replace(b"15806", b"90000")[:-1] + b',"late_by_ms":5}'
@@ -385,9 +378,11 @@ def test_a_correction_changes_every_number_of_its_window(browser: Browser, broke
         producer.produce(pipeline.topics.corrections, late, result.key())
         assert not producer.flush(60)
         fill_once(pipeline, Database(pipeline.name, pipeline.view))
-        for name in ("Over time", "Top customers", "One customer", "Records"):
+        for name in ("Over time", "Total", "Days", WINDOWS, "Records"):
             expect(section(page, name)).to_contain_text("105,806")
         expect(page.locator(".u-legend")).to_contain_text("105,806")
+        page.get_by_role("link", name="Overview").click()
+        expect(section(page, "Top customers")).to_contain_text("105,806")
 
 
 def test_the_month_so_far_is_live_and_leads_to_days_and_hours(browser: Browser, tmp_path: Path) -> None:
@@ -410,64 +405,66 @@ def test_the_month_so_far_is_live_and_leads_to_days_and_hours(browser: Browser, 
     with closing(Store(Database("shop", pipeline.view), "shop", shapes(pipeline))) as store:
         put_running(store, [october(4_320), october(5, "bob")])
         with opened(browser, pipeline) as page:
-            so_far, history = section(page, "October 2025 so far"), section(page, "One customer")
+            so_far, months = section(page, "October 2025 so far"), section(page, "Months")
             expect(so_far.get_by_role("definition")).to_have_text(["2", "4,325"])
             put_running(store, [october(54_320)])
             expect(so_far.get_by_role("definition")).to_have_text(["2", "54,325"])
 
-            so_far.get_by_role("button", name="ada").click()
-            history.get_by_role("button", name="October 2025 (so far)").click()
-            expect(history).to_contain_text("From the aggregate hourly. It has no running totals")
-            assert cells(page, "One customer") == [["2025-10-27", "1", "4,000"], ["2025-10-26", "2", "320"]]
-            history.get_by_role("button", name="2025-10-26").click()
-            expect(history).to_contain_text("window (Europe/Berlin)")
-            assert cells(page, "One customer") == [["2025-10-26 23:00", "1", "300"], ["2025-10-26 00:00", "1", "20"]]
-            history.get_by_role("button", name="All").click()
-            expect(history).to_contain_text("54,320")
+            so_far.get_by_role("link", name="ada").click()
+            months.get_by_role("link", name="October 2025 (so far)").click()
+            expect(section(page, "Days")).to_contain_text("are still open, and left out. From the aggregate hourly.")
+            assert cells(page, "Days") == [["2025-10-27 (so far)", "1", "4,000"], ["2025-10-26", "2", "320"]]
+            section(page, "Days").get_by_role("link", name="2025-10-26").click()
+            assert cells(page, "Hours") == [["2025-10-26 23:00", "1", "300"], ["2025-10-26 00:00", "1", "20"]]
+            expect(section(page, "Total")).to_contain_text("other_records: It counts only records with amount")
+            expect(months).to_contain_text("54,320")
 
             fill(pipeline, pipeline.view, [october(54_321), october(5, "bob")])
+            expect(months).to_contain_text("54,321")
+            assert "so far" not in months.inner_text()
+            page.get_by_role("link", name="Overview").click()
             expect(section(page, "So far")).to_contain_text("No open window")
-            expect(history).to_contain_text("54,321")
-            assert "so far" not in history.inner_text()
 
 
 def test_new_results_appear_and_the_keyboard_focus_stays(browser: Browser, pipeline: Pipeline) -> None:
     fill(pipeline, pipeline.view, [], behind_s=-3_600)  # current, so that Health has no checks to open
     with opened(browser, pipeline) as page:
-        expect(section(page, "Top customers").get_by_role("button").first).to_be_visible()
+        expect(section(page, "Top customers").get_by_role("link").first).to_be_visible()
         page.keyboard.press("Tab")
         expect(page.get_by_role("link", name="Skip to content")).to_be_focused()
         page.keyboard.press("Enter")
         page.keyboard.press("Tab")
-        expect(page.get_by_role("combobox", name="Aggregate")).to_be_focused()
-        bob = page.get_by_role("button", name="bob")
+        expect(page.get_by_role("searchbox")).to_be_focused()
+        bob = page.get_by_role("link", name="bob")
         before = cells(page, "Top customers")
         bob.focus()
         fill(pipeline, pipeline.view, [record("bob", 59, 1_000_000, 1_000_000)])
-        expect(section(page, "Top customers").get_by_role("button").first).to_have_text("bob")
+        expect(section(page, "Top customers").get_by_role("link").first).to_have_text("bob")
         assert cells(page, "Top customers") != before
         expect(bob).to_be_focused()
         page.keyboard.press("Enter")
-        expect(section(page, "One customer").get_by_role("table")).to_contain_text("1,000,0")
-        expect(page.get_by_role("textbox", name="customer")).to_have_value("bob")
-        page.keyboard.press("Tab")
-        expect(page.get_by_role("textbox", name="customer")).to_be_focused()
+        expect(section(page, WINDOWS).get_by_role("table")).to_contain_text("1,000,0")
+        expect(page.get_by_role("heading", name="Customer bob")).to_be_focused()
+        page.get_by_role("searchbox").focus()
         page.keyboard.type("nobody")
         page.keyboard.press("Enter")
-        expect(section(page, "One customer")).to_contain_text("No window has this customer")
+        expect(page.get_by_role("search")).to_contain_text("The view knows no customer with “nobody” in its name.")
 
 
 def test_keys_are_text(browser: Browser, pipeline: Pipeline) -> None:
     odd = ["<img src=x onerror=alert(1)>", "\u202eevil\u0000", "a&b=c#d", ""]
     fill(pipeline, pipeline.view, [record(key, 59, 10_000_000 - at, 10_000_000 - at) for at, key in enumerate(odd)])
     with opened(browser, pipeline) as page:
-        expect(section(page, "Top customers").get_by_role("button").first).to_have_text(odd[0])
+        expect(section(page, "Top customers").get_by_role("link").first).to_have_text(odd[0])
         shown = [row[0] for row in cells(page, "Top customers")][: len(odd)]
         assert shown == [odd[0], "\\u{202e}evil\\u{0}", odd[2], "(empty)"]
-        for number, key in enumerate(odd):
-            section(page, "Top customers").get_by_role("button").nth(number).click()
-            expect(section(page, "One customer").get_by_role("table")).to_contain_text(f"{10_000_000 - number:,}")
-            assert key == "" or page.get_by_role("textbox", name="customer").input_value()
+        for number, key in enumerate(shown):
+            section(page, "Top customers").get_by_role("link").nth(number).click()
+            expect(section(page, WINDOWS).get_by_role("table")).to_contain_text(f"{10_000_000 - number:,}")
+            page.reload()
+            expect(page.locator("#key-title")).to_have_text(f"Customer {key}")
+            expect(section(page, "Total")).to_contain_text(f"{10_000_000 - number:,}")
+            page.go_back()
 
 
 def test_null_boolean_and_empty_keys_are_shown(browser: Browser, tmp_path: Path) -> None:
@@ -487,14 +484,15 @@ def test_null_boolean_and_empty_keys_are_shown(browser: Browser, tmp_path: Path)
             ['"null"', "false"],
             ["null"] * 2,
         ]
-        for at in range(3):
-            section(page, "Top by model and paid").get_by_role("button").nth(at).click()
-            expect(section(page, "One model and paid").get_by_role("table")).to_contain_text(str(900 - at))
-        page.get_by_role("textbox", name="paid").fill("false")
-        page.keyboard.press("Enter")
-        expect(section(page, "One model and paid").get_by_role("table")).to_contain_text("900")
+        for at, (model, paid) in enumerate([("null", "false"), ('"null"', "false"), ("null", "null")]):
+            section(page, "Top by model and paid").get_by_role("link").nth(2 * at).click()
+            section(page, "By paid").get_by_role("link", name=paid).click()
+            page.reload()
+            expect(page.locator("#key-title")).to_have_text(f"Model {model}, paid {paid}")
+            assert [row[1] for row in cells(page, WINDOWS)] == [str(900 - at)]
+            page.get_by_role("link", name="Overview").click()
     with opened(browser, filled([], {})) as page:
-        assert [row[:2] for row in cells(page, "Windows")] == [["2026-01-31 09:00", "900"]]
+        assert [row[:2] for row in cells(page, WINDOWS)] == [["2026-01-31 09:00", "900"]]
         expect(page.locator("#top")).to_be_hidden()
 
 
@@ -604,9 +602,8 @@ def test_headings_have_the_fields_of_the_key_and_months_their_names(browser: Bro
         return keys.map(key => topTitle({ key }))
     }"""
     ranges = """async bounds => {
-        const { rangeName, setZone } = await import("./clock.js")
-        setZone("Europe/Berlin")
-        return bounds.map(([from, to]) => rangeName(from, to))
+        const { clockTime, inZone, rangeName } = await import("./clock.js")
+        return inZone("Europe/Berlin", () => bounds.map((times) => rangeName(...times.map(clockTime))))
     }"""
     with opened(browser, pipeline) as page:
         keys = [["country"], ["status"], ["after.customer_id"], ["<b>"], ["a", "b", "c"]]
@@ -617,7 +614,7 @@ def test_headings_have_the_fields_of_the_key_and_months_their_names(browser: Bro
         february, march, april = "2026-01-31T23:00:00Z", "2026-02-28T23:00:00Z", "2026-03-31T22:00:00Z"
         assert page.evaluate(ranges, [[february, march], [march, april], [february, april]]) == [
             *("February 2026", "March 2026"),
-            "2026-02-01 00:00 to 2026-04-01 00:00",
+            "2026-02-01 to 2026-03-31",
         ]
 
 
@@ -645,16 +642,17 @@ def test_days_are_chosen_and_downloaded_also_of_a_former_aggregate(browser: Brow
 
         page.get_by_role("combobox", name="Aggregate").select_option("per_customer (former)")
         expect(section(page, TOP_OF_TWO)).to_contain_text("ada (partial)")
-        assert page.locator("#span option:enabled").all_inner_texts() == ["window"]
+        assert page.locator("#each option:enabled").all_inner_texts() == ["window"]
         page.get_by_label("First day").fill("2025-01-03")
         page.get_by_label("Last day").fill("2025-01-16")
-        expect(section(page, "Over time")).to_contain_text("Covers the time from 2025-01-09 00:00 to 2025-01-23 00:00")
+        expect(section(page, "Over time")).to_contain_text("Covers 2025-01-09 to 2025-01-22 (UTC)")
         expect(section(page, TOP_OF_TWO)).to_contain_text("320")
-        page.get_by_role("button", name="ada").click()
-        assert [row[0] for row in cells(page, ONE_OF_TWO)] == ["2025-01-16 00:00 (partial)", "2025-01-09 00:00"]
-        with page.expect_download() as download:
-            page.get_by_role("button", name="Download CSV").click()
-        rows = csv.DictReader(download.value.path().read_text().splitlines())
+        open_key(page, "ada")
+        assert [row[0] for row in cells(page, WINDOWS)] == [
+            "2025-01-16 to 2025-01-22 (partial)",
+            "2025-01-09 to 2025-01-15",
+        ]
+        rows = downloaded(page.get_by_role("form", name="What to show").get_by_role("button"))
         assert [(row["amount"], row["partial"]) for row in rows] == [("20", "false"), ("300", "true")]
         page.screenshot(path=KEPT_LOGS / "view-page" / "days.png", full_page=True)
 
@@ -676,32 +674,32 @@ def test_measures_are_shown_with_their_marks_in_a_zone(browser: Browser, tmp_pat
     fill(pipeline, pipeline.view, encoded(*records), behind_s=-3_600)
     with opened(browser, pipeline) as page:
         page.get_by_role("combobox", name="Show").select_option("max of n")
-        top, history, series = (section(page, name) for name in (TOP_OF_TWO, ONE_OF_TWO, "Over time"))
+        top, history, series = (section(page, name) for name in (TOP_OF_TWO, WINDOWS, "Over time"))
         expect(top).to_contain_text("cannot be added up")
         assert cells(page, TOP_OF_TWO)[0][4:6] == ["0", f"{10**20:,} (partial)"]
         assert cells(page, TOP_OF_TWO)[0][7:] == [markup, "–"]
-        page.get_by_role("button", name="ada").click()
+        open_key(page, "ada")
         expect(history).to_contain_text("marks a lower bound")
-        assert cells(page, ONE_OF_TWO)[0] == ["2026-02-02 22:00", "5", "43", "0", "21", "8.6", markup, "≥ 4"]
-        assert cells(page, ONE_OF_TWO)[-1][-2:] == ["1234", "1"]
+        assert cells(page, WINDOWS)[0] == ["2026-02-02 22:00", "1", "5", "43", "0", "21", "8.6", markup, "≥ 4"]
+        assert cells(page, WINDOWS)[-1][-2:] == ["1234", "1"]
 
         page.get_by_role("combobox", name="Time zone").fill("Europe/Berlin")
         page.keyboard.press("Tab")
         page.get_by_role("combobox", name="For each").select_option("day")
         page.get_by_label("First day").fill("2026-02-01")
-        expect(series).to_contain_text("Covers the time from 2026-02-01 00:00 Europe/Berlin")
-        expect(history).to_contain_text("day (Europe/Berlin)")
-        history.get_by_role("button", name="2026-02-02").click()
+        expect(series).to_contain_text("Covers the time from 2026-02-01 (Europe/Berlin)")
+        expect(section(page, "Days")).to_contain_text("day (Europe/Berlin)")
         expect(history).to_contain_text("2026-02-02 23:00")
         page.get_by_text("As a table").click()
         expect(series.get_by_role("table").last.get_by_role("row")).to_have_count(3)
-        expect(series.get_by_role("table").last).to_contain_text("2026-02-02 00:00")
+        expect(series.get_by_role("table").last).to_contain_text("2026-02-02")
         page.screenshot(path=KEPT_LOGS / "view-page" / "measures.png", full_page=True)
 
         page.get_by_role("combobox", name="Show").select_option("distinct word")
         page.get_by_role("combobox", name="For each").select_option("window")
-        expect(series).to_contain_text("Only the customer and shard ada, 1")
+        section(page, "By shard").get_by_role("link", name="1").click()
         expect(series).to_contain_text("≥ 4")
+        page.get_by_role("link", name="Overview").click()
         expect(top).to_contain_text("window (Europe/Berlin)")
         page.screenshot(path=KEPT_LOGS / "view-page" / "distinct.png", full_page=True)
 
@@ -717,9 +715,9 @@ def test_calendar_windows_begin_in_their_zone_and_another_one_is_refused(browser
         zone = page.get_by_role("combobox", name="Time zone")
         expect(zone).to_have_value("Europe/Berlin")
         expect(page.get_by_role("banner")).to_contain_text("event time 2026-04-01 00:00 Europe/Berlin")
-        assert page.locator("#span option:enabled").all_inner_texts() == ["window", "month", "year"]
-        page.get_by_role("button", name="ada").click()
-        assert [row[0] for row in cells(page, ONE_OF_TWO)] == ["March 2026", "February 2026"]
+        assert page.locator("#each option:enabled").all_inner_texts() == ["window", "month", "year"]
+        open_key(page, "ada")
+        assert [row[0] for row in cells(page, WINDOWS)] == ["March 2026", "February 2026"]
         page.screenshot(path=KEPT_LOGS / "view-page" / "months.png", full_page=True)
         page.get_by_role("combobox", name="For each").select_option("month")
         for name, refusal in (
@@ -735,14 +733,14 @@ def test_long_keys_are_shortened_and_no_table_is_cut_on_a_phone(browser: Browser
     key = f"https://shop.example/{'x' * 300}/page-17"
     fill(pipeline, pipeline.view, [record(key, 59, 10**12, 10**30)])
     with opened(browser, pipeline, replace(healthy.FACTS, jobs={"aggregate": None}), viewport=PHONE) as page:
-        first = section(page, "Top customers").get_by_role("button").first
+        first = section(page, "Top customers").get_by_role("link").first
         expect(first).to_have_text("https://shop.example/xxxxxx…xxxx/page-17")
         expect(first).to_have_attribute("title", key)
         first.click()
-        expect(section(page, "One customer").get_by_role("table")).to_contain_text(f"{10**30:,}")
+        expect(section(page, WINDOWS).get_by_role("table")).to_contain_text(f"{10**30:,}")
         # A folded table is fitted when it is opened, and each table a frame after its place has changed.
         section(page, "Over time").get_by_text("As a table").click()
-        expect(page.locator("#series-table")).to_contain_text("09:59")
+        expect(page.locator("#series")).to_contain_text("09:59")
         is_cut = "cells => cells.filter(cell => cell.getBoundingClientRect().right > innerWidth - 16).length"
         wait_until(lambda: page.locator("td").evaluate_all(is_cut) == 0, what="tables that fit", timeout_s=30)
         page.screenshot(path=KEPT_LOGS / "view-page" / "long-keys.png", full_page=True)
@@ -755,8 +753,8 @@ def test_the_page_fits_and_follows_the_colour_scheme(
     browser: Browser, pipeline: Pipeline, name: str, size: Any, scheme: Any
 ) -> None:
     with opened(browser, pipeline, viewport=size, color_scheme=scheme) as page:
-        page.get_by_role("button", name="ada").click()
-        expect(section(page, "One customer").get_by_role("table")).to_be_visible()
+        open_key(page, "ada")
+        expect(section(page, WINDOWS).get_by_role("table")).to_be_visible()
         assert cut_off(page, "body *") == []
         assert is_light(page) == (scheme == "light")
         page.evaluate("() => document.activeElement.blur()")

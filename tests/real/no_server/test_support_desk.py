@@ -62,7 +62,9 @@ def loaded(page: Page) -> None:
 def picture(page: Page, name: str) -> None:
     loaded(page)
     page.evaluate("() => document.activeElement.blur()")
-    page.screenshot(path=KEPT_LOGS / "view-page" / f"{name}.png", full_page=True)
+    (folder := KEPT_LOGS / "view-page").mkdir(parents=True, exist_ok=True)
+    # Playwright would write the file in a thread, which the simulation does not run meanwhile.
+    (folder / f"{name}.png").write_bytes(page.screenshot(full_page=True))
 
 
 def test_a_customers_day_is_found_by_name_month_and_day_and_has_an_address(page: Page, desk: Desk) -> None:
@@ -135,7 +137,7 @@ def test_the_search_suggests_and_a_miss_is_no_usage_of_nothing(page: Page, desk:
 
     visit(page, desk, f"{OF_ACME}&first=2025-09-02&last=2025-09-02")
     expect(section(page, "Days")).to_contain_text("No records were counted in this time.")
-    expect(section(page, "Total")).to_contain_text("hourly: The view deletes windows after 30 d")
+    expect(section(page, "Total")).to_contain_text("hourly: The view has deleted the windows until 2025-12-05")
     assert [row[2] for row in cells(page, "Total")] == ["", "0"]
 
 
@@ -212,7 +214,7 @@ def test_a_period_says_why_it_is_proven_or_not(page: Page, desk: Desk) -> None:
     december = section(page, "Since 2025-12 was closed")
     expect(december.get_by_role("definition")).to_have_count(7)
     expect(december.locator("dd.warn")).to_have_count(0)
-    assert "\\u{" not in page.content()
+    assert not re.findall(r".{0,80}\\u\{.{0,20}", page.content())
 
 
 def test_each_box_names_its_time_and_the_periods_do_not_follow_the_chooser(page: Page, desk: Desk) -> None:

@@ -52,7 +52,9 @@ export async function ask(path, parameters = []) {
 }
 
 // Like ask, but a failure is an answer without rows. If it `isPassing`, the question is worth asking again.
+// `covers` also has the times before which windows are deleted, and may be incomplete.
 export const askRows = (path, parameters) => ask(path, parameters)
+  .then((answer) => ({ ...answer, covers: { ...answer.covers, kept: answer.as_of?.kept_since, incomplete: answer.incomplete_before } }))
   .catch((failure) => ({ rows: [], covers: {}, error: failure.message, isPassing: !failure.isLasting }));
 
 // The newest rows of a question. If older ones are left out, it `isCut`, and `covers` and `parameters` are of the rest.

@@ -1,7 +1,7 @@
 // Which time a row or a box covers, and what that time is called.
-import { DAY_MS, HOUR_MS, MIDNIGHT, clockText, clockTime, dateAfter, duration, local, localTime, rangeName, shownZone } from "./clock.js";
+import { DAY_MS, HOUR_MS, MIDNIGHT, clockText, clockTime, dateAfter, local, localTime, rangeName, shownZone } from "./clock.js";
 import { state } from "./question.js";
-import { iso, marked } from "./show.js";
+import { marked } from "./show.js";
 
 const DAYS_AND_MONTHS = { day: [1, 0], week: [7, 0], month: [0, 1], year: [0, 12] };
 const latest = (...times) => times.filter(Boolean).sort().at(-1) ?? null;
@@ -23,18 +23,11 @@ function wholeDays(one, row, span) {
   return [start.slice(0, 10) + MIDNIGHT, dateAfter(start, ...length) + MIDNIGHT];
 }
 
-// The time before which the view may have deleted an aggregate's windows, or null.
-function keptSince(one) {
-  const { watermark, kept_since } = state.asOf;
-  const ms = one.keep_ms && watermark ? Date.parse(watermark) - one.keep_ms : 0;
-  return ms > 0 ? iso(ms) : kept_since;
-}
-
 // The clock times of that part of a row of whole days which an answer covers, or null.
 export function daysOf(one, row, span, covers = {}) {
   const days = wholeDays(one, row, span);
   if (!days || span === "window") return days;
-  return [latest(days[0], clockTime(covers.from), clockTime(keptSince(one))), earliest(days[1], clockTime(covers.to))];
+  return [latest(days[0], clockTime(covers.from), clockTime(covers.kept)), earliest(days[1], clockTime(covers.to))];
 }
 
 // "December 2026" for all of it, "2026-12-10 to 2026-12-31" for a part, and the start of anything shorter than a day.
@@ -61,13 +54,14 @@ export function boundsName({ from, to }) {
 export const coversNothing = ({ from, to }) => Boolean(from && to && from >= to);
 
 // Why an answer may lack records of the time that it covers.
-export function gapsOf(one, { from, to }) {
+export function gapsOf(one, { from, to, kept, incomplete }) {
   const { watermark } = state.asOf;
-  const kept = keptSince(one);
+  const lacksOld = Boolean(kept) && !(from >= kept);
   const lacksOpen = !one.running_ms && !one.isFormer && !(to && watermark && to <= watermark);
   return [
     lacksOpen && (watermark ? `Windows that end after ${localTime(watermark)} are still open, and left out.` : "All windows are still open, and left out."),
-    kept && !(from >= kept) && `The view deletes windows ${one.keep_ms ? `after ${duration(one.keep_ms)}` : `until ${localTime(kept)}`}, so older ones may be missing.`,
+    lacksOld && `The view has deleted the windows until ${localTime(kept)}.`,
+    incomplete && !(incomplete <= kept) && `Windows before ${localTime(incomplete)} may be incomplete: Kafka had deleted records.`,
   ].filter(Boolean);
 }
 

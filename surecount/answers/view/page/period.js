@@ -45,7 +45,8 @@ async function readPage(period, page) {
 
 // Statements of earlier releases have no parts.
 function showProof({ name, proven, audit, verdict }) {
-  const entry = (term, text, className = "") => [element("dt", { textContent: visible(term) }), element("dd", { className, textContent: visible(sentence(text)) })];
+  const lineOf = (line) => element("div", { textContent: visible(sentence(line.trim())) });
+  const entry = (term, text, className = "") => [element("dt", { textContent: visible(term) }), element("dd", { className }, ...text.split("\n").map(lineOf))];
   const parts = Object.entries(verdict ?? {}).flatMap(([part, { evidence, doubts }]) =>
     (evidence ? entry(part, evidence) : entry(part, doubts.map(({ problem }) => problem).join("; "), "warn")));
   find("proof-title").textContent = `Why ${visible(name)} is ${proven ? "proven" : "not proven"}`;

@@ -86,8 +86,8 @@ function auditCell({ name, proven, accepted }) {
 
 function downloadCell(period) {
   const button = (kind) => link(kind, () => {
-    const file = { one: { name: stated() }, parameters: ofPeriod(period.name, kind === "adjustments"), name: [stated(), period.name, key(), kind] };
-    save(file, find("periods-failed"));
+    const parameters = [...ofPeriod(period.name, kind === "adjustments"), ...(period.zone === "UTC" ? [] : [["zone", period.zone]])];
+    save({ one: { name: stated() }, parameters, name: [stated(), period.name, key(), kind] }, find("periods-failed"));
   }, [period.name, kind], `Download the ${kind} of ${visible(period.name)} as CSV`).node;
   return { node: element("span", {}, button("statement"), " · ", button("adjustments")), text: period.name };
 }

@@ -115,3 +115,36 @@ def test_adjustments_need_a_period() -> None:
     with served(shop({})) as url:
         for question in ("?adjustments=true", "?period=x&adjustments=maybe", "/corrections?period=x"):
             assert get(f"{url}/v1/per_customer{question}").status_code == 400
+
+
+def test_records_are_paged_and_chosen_by_their_cause(monkeypatch: pytest.MonkeyPatch) -> None:
+    accounts = [
+        ("result", ""),
+        ("correction", ""),
+        ("counted", ""),
+        ("voided", "by void-3: a test"),
+        ("voided", "by void-31: like by void-3: a test"),
+        ("correction", "taken in by recount-4: a new rule"),
+        ("rejected", "mistyped_field; taken out by recount-4: a new rule"),
+        ("result", "with the values of recount-4"),
+    ]
+    records = [
+        {"offset": at, "account": one, "detail": detail, "value": 0} for at, (one, detail) in enumerate(accounts)
+    ]
+
+    def search(*_: object, limit: int | None, **__: object) -> dict[str, Any]:
+        return {"records": [{**record} for record in records[:limit]], "more": len(records[limit:]) if limit else 0}
+
+    def pages(question: str, after: str | None = None) -> list[list[int]]:
+        answer = get(f"{url}{DAY}&{question}", params={"after": after}).json()
+        following = pages(question, answer["next"]) if answer["next"] else []
+        assert answer["more"] == sum(map(len, following))
+        return [[record["offset"] for record in answer["records"]], *following]
+
+    monkeypatch.setattr(explaining, "explain", search)
+    with served(shop({})) as url:
+        assert pages("limit=3") == [[0, 1, 2], [3, 4, 5], [6, 7]]
+        assert pages("cause=late") == [[1, 2]]
+        assert pages("cause=void-3") == [[3]]
+        assert pages("cause=recount-4&limit=2") == [[5, 6], [7]]
+        assert {get(f"{url}{DAY}&{wrong}").status_code for wrong in ("after=-1", "after=x", "cause=why")} == {400}

@@ -4,11 +4,16 @@ from __future__ import annotations
 
 import json
 import socket
+import threading
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from typing import Any
 
 import pytest
 import requests
 
+from surecount._util.waiting import wait_until
+from surecount.answers.view.answers import Answers
 from surecount.answers.view.openapi import document
 from surecount.errors import SurecountError
 from surecount.model.config import Pipeline
@@ -164,3 +169,28 @@ def test_a_byte_order_mark_is_no_part_of_a_token(tmp_path: Path) -> None:
     totals.write_text("owner")
     with pytest.raises(SurecountError, match="hold the same token"), served(pipeline):
         pass
+
+
+def test_downloads_at_once_take_turns_and_hold_no_rows(pipeline: Pipeline, monkeypatch: pytest.MonkeyPatch) -> None:
+    real_ask, may_end, running, most = Answers.ask, threading.Event(), set[int](), set[int]()
+
+    def ask(answers: Answers, query: Any, into: Any = None) -> Any:
+        if into is None:
+            return real_ask(answers, query)
+        running.add(threading.get_ident())
+        most.add(len(running))
+        assert may_end.wait(120)
+        answer = real_ask(answers, query, into)
+        running.remove(threading.get_ident())
+        return answer
+
+    monkeypatch.setattr(Answers, "ask", ask)
+    with served(pipeline) as url, ThreadPoolExecutor(8) as threads:
+        try:
+            files = [threads.submit(get, f"{url}/v1/per_customer/csv") for _ in range(8)]
+            wait_until(lambda: len(running) >= 2, 20, "two downloads that stream their rows")
+            assert get(f"{url}/v1/per_customer").json()["rows"]
+        finally:
+            may_end.set()
+        [text] = {file.result().text for file in files}
+    assert (max(most), text.count("\n")) == (2, 52)
