@@ -82,10 +82,9 @@ def _lines_of_adjustments(query: Query, answer: Answer) -> Iterator[str]:
         if f"sum.{name}" not in columns.values():  # an upgrade has added it since the close
             columns[f"sum.{name}"] = f"sum.{name}"
     has_local_times = query.zone_name != "UTC"
-    heads = [*columns]
-    for head in (*CAUSE_HEADS, *(["local_at"] if has_local_times else [])):
-        heads.append(f"adjustment.{head}" if head in columns else head)  # a field keeps its name
-    yield csv_line(heads)
+    of_cause = [*CAUSE_HEADS, "local_at"] if has_local_times else CAUSE_HEADS
+    # A field keeps its name.
+    yield csv_line([*columns, *(f"adjustment.{head}" if head in columns else head for head in of_cause)])
     for row, cells in zip(answer.rows, cells_of(answer.rows, columns, query.zone_name), strict=True):
         cells.extend(cause_cells(row))
         if has_local_times:

@@ -688,7 +688,7 @@ def test_measures_are_shown_with_their_marks_in_a_zone(browser: Browser, tmp_pat
         page.get_by_role("combobox", name="For each").select_option("day")
         page.get_by_label("First day").fill("2026-02-01")
         expect(series).to_contain_text("Covers the time from 2026-02-01 (Europe/Berlin)")
-        expect(section(page, "Days")).to_contain_text("day (Europe/Berlin)")
+        expect(section(page, "Days")).to_contain_text("Covers the time from 2026-02-01 (Europe/Berlin)")
         expect(history).to_contain_text("2026-02-02 23:00")
         page.get_by_text("As a table").click()
         expect(series.get_by_role("table").last.get_by_role("row")).to_have_count(3)

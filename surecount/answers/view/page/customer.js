@@ -42,14 +42,14 @@ async function readTotals(isWanted) {
     const marks = row ? `${isPartial(row) ? " (partial)" : ""}${row.open ? " (so far)" : ""}` : "";
     return { cells: [one.name, time + marks, ...numbers, hasRecords ? recordsLink("list", one, key(), covers) : ""] };
   });
-  show("totals", ["aggregate", `covers (${shownZone()})`, COUNT.head, ...sums.map(({ head }) => head), "single records"], rows);
+  show("totals", ["aggregate", "covers", COUNT.head, ...sums.map(({ head }) => head), "single records"], rows);
   const remarks = fitting.flatMap((one, at) => {
     const filter = !countsTheSame(one, chosenAggregate()) && `It counts ${one.where.length ? `only records with ${one.where.join("; ")}` : "all records"}.`;
     const sentences = [filter, ...(answers[at].error ? [] : gapsOf(one, answers[at].covers))].filter(Boolean);
     return sentences.length ? [visible(`${one.name}: ${sentences.join(" ")}`)] : [];
   });
   const leftOut = present.filter((one) => !fitting.includes(one)).map(({ name }) => name);
-  note("totals", fitting.length > 1 && "A record may be in several aggregates, so do not add the rows.",
+  note("totals", `Times are in ${shownZone()}.`, fitting.length > 1 && "A record may be in several aggregates, so do not add the rows.",
     leftOut.length && `These days would cut the windows of ${leftOut.join(", ")}.`, ...remarks);
   return answers.find(({ error }) => error);
 }
@@ -71,7 +71,7 @@ async function readSpans(span, isWanted) {
   if (!isWanted()) return null;
   const { rows, covers, parameters, isCut, error } = answer;
   const recordCells = (row) => (canExplain(one) ? [recordsLink("list", one, key(), boundsOf(one, row, span, covers))] : []);
-  show(id, [`${span} (${shownZone()})`, ...measureHeads(one), ...(canExplain(one) ? ["single records"] : [])],
+  show(id, [span, ...measureHeads(one), ...(canExplain(one) ? ["single records"] : [])],
     rows.map((row) => ({ cells: [timeCell(one, row, span, covers), ...measureCells(one, row), ...recordCells(row)] })), error ?? emptyText(one, covers));
   note(id, ...(error ? [] : [coverage(one, covers), isCut && "Choose days to see older ones.", sourceOf(one), marksIn(rows, measuresOf(one))]));
   offer(id, rows.length ? (isForDays ? fileOf(one, parameters, id) : { one, parameters, name: [key(), id] }) : null);
@@ -102,7 +102,7 @@ function boxOf(field) {
     section.setAttribute("aria-labelledby", `${id}-title`);
     find("fields").append(section);
     equip(id);
-    fieldBoxes.set(field, { id, follow: following(id, 10, (isWanted) => readField(field, id, isWanted)) });
+    fieldBoxes.set(field, { id, follow: following(id, 3, (isWanted) => readField(field, id, isWanted)) });
   }
   return fieldBoxes.get(field);
 }
@@ -137,10 +137,10 @@ async function checkName(isWanted) {
 }
 
 const withoutDays = () => JSON.stringify([key(), chosenAggregate().name, zone()]);
-const followTotals = following("totals", 10, readTotals);
-const followMonths = following("months", 10, (isWanted) => readSpans("month", isWanted), withoutDays);
-const followDays = following("days", 10, (isWanted) => readSpans("day", isWanted));
-const followHours = following("hours", 10, (isWanted) => readSpans("hour", isWanted));
+const followTotals = following("totals", 3, readTotals);
+const followMonths = following("months", 3, (isWanted) => readSpans("month", isWanted), withoutDays);
+const followDays = following("days", 3, (isWanted) => readSpans("day", isWanted));
+const followHours = following("hours", 3, (isWanted) => readSpans("hour", isWanted));
 ["totals", "months", "days", "hours"].forEach((id) => equip(id));
 
 // `obstacle` is a sentence that stands in place of the numbers.
