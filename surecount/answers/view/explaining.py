@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from typing import Any
 
 from surecount._util.waiting import WaitTimeoutError
@@ -55,7 +56,8 @@ def explained(
     try:
         answer: dict[str, Any] = explain(
             pipeline, query.aggregate.name, key=key, begin=ms_of(query.since), end=ms_of(query.until),
-            history=history(), limit=None if cause else skipped + query.limit, timeout_s=EXPLAIN_S,
+            history=history(), limit=query.limit, skipped=skipped, timeout_s=EXPLAIN_S,
+            is_listed=None if cause is None else partial(_is_changed_by, cause),
         )  # fmt: skip
     except TooSlowError:
         hint = f"ask for a shorter time, or {_COMMAND}, which has no limit"
@@ -69,11 +71,7 @@ def explained(
         if error.exit_code == 2:
             raise BadQueryError(error.message, error.hint) from None
         raise
-    listed = [record for record in answer["records"] if cause is None or _is_changed_by(cause, record)]
-    end = skipped + query.limit
-    answer["records"] = listed[skipped:end]
-    answer["more"] += len(listed[end:])
-    answer["next"] = str(end) if answer["more"] else None
+    answer["next"] = str(skipped + query.limit) if answer["more"] else None
     if not pipeline.view.raw_values:
         for record in answer["records"]:
             del record["value"]
@@ -87,9 +85,8 @@ def _skipped(after: str | None) -> int:
     return int(after or 0)
 
 
-def _is_changed_by(cause: str, record: Mapping[str, Any]) -> bool:
+def _is_changed_by(cause: str, account: str, detail: str) -> bool:
     """Whether a record is late, or a void or recount has changed what it adds."""
-    account, detail = record["account"], record["detail"] or ""
     if cause == LATE:  # of a counted record, it cannot be told whether it was late
         return account in ("correction", "counted") and not detail.startswith("taken in by ")
     is_taken = detail.startswith((f"by {cause}: ", f"taken in by {cause}: ")) or f"taken out by {cause}: " in detail

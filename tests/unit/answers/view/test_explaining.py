@@ -132,8 +132,9 @@ def test_records_are_paged_and_chosen_by_their_cause(monkeypatch: pytest.MonkeyP
         {"offset": at, "account": one, "detail": detail, "value": 0} for at, (one, detail) in enumerate(accounts)
     ]
 
-    def search(*_: object, limit: int | None, **__: object) -> dict[str, Any]:
-        return {"records": [{**record} for record in records[:limit]], "more": len(records[limit:]) if limit else 0}
+    def search(*_: object, limit: int, skipped: int, is_listed: Any, **__: object) -> dict[str, Any]:
+        listed = [{**one} for one in records if is_listed is None or is_listed(one["account"], one["detail"])][skipped:]
+        return {"records": listed[:limit], "more": len(listed[limit:])}
 
     def pages(question: str, after: str | None = None) -> list[list[int]]:
         answer = get(f"{url}{DAY}&{question}", params={"after": after}).json()
