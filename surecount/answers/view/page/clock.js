@@ -7,7 +7,7 @@ export const SPANS_MS = { hour: HOUR_MS, day: DAY_MS, week: 7 * DAY_MS, month: 3
 export const MIDNIGHT = "T00:00:00";
 const monthFormat = (month) => new Intl.DateTimeFormat("en", { month, year: "numeric", timeZone: "UTC" });
 const MONTHS = { long: monthFormat("long"), short: monthFormat("short") };
-const UNITS_MS = [["d", DAY_MS], ["h", HOUR_MS], ["min", 60000], ["s", 1000]];
+const UNITS_MS = [[" d", DAY_MS], [" h", HOUR_MS], [" min", 60000], [" s", 1000]];
 const state = { zone: "UTC", format: null };
 
 // Times are shown in UTC if the browser does not know the zone.
@@ -95,5 +95,5 @@ export function duration(ms) {
   const at = UNITS_MS.findIndex(([, length]) => ms >= length);
   const [[large, largeMs], [small, smallMs]] = UNITS_MS.slice(at);
   const rest = Math.floor((ms % largeMs) / smallMs);
-  return `${Math.floor(ms / largeMs)} ${large}${rest ? ` ${rest} ${small}` : ""}`;
+  return `${Math.floor(ms / largeMs)}${large}${rest ? ` ${rest}${small}` : ""}`;
 }

@@ -7,7 +7,7 @@ import { boundsName, coverage, coversNothing, daysOf, gapsOf, rowName } from "./
 import { offer } from "./downloads.js";
 import { fieldName, keyTitle } from "./key_names.js";
 import { keyCells, linkTo, toKey } from "./links.js";
-import { COUNT, cellOf, marksIn, measuresOf } from "./measures.js";
+import { COUNT, cellOf, marksIn, measuresOf, sumsOf } from "./measures.js";
 import { bestFor, choosable, chosenAggregate, countsTheSame, days, fieldsOf, fitsDays, key, keyHeads, measure, measureCells, measureHeads, sourceOf, state, withOpen, zone } from "./question.js";
 import { boundsOf, canExplain, recordsLink } from "./records.js";
 import { searchKeys, suggestions } from "./search.js";
@@ -33,7 +33,7 @@ async function readTotals(isWanted) {
   const groups = fieldsOf(key()).map((field) => ["group_by", field]);
   const answers = await Promise.all(fitting.map((one) => askRows(`v1/${one.name}`, [...ofKey(one), ...groups, ...days()])));
   if (!isWanted()) return null;
-  const sums = [...new Map(fitting.flatMap(measuresOf).filter(({ kind }) => kind === "sum").map((sum) => [sum.id, sum])).values()];
+  const sums = [...new Map(fitting.flatMap(sumsOf).map((sum) => [sum.id, sum])).values()];
   const rows = fitting.map((one, at) => {
     const { rows: [row], covers, error } = answers[at];
     const hasRecords = canExplain(one) && covers.from && covers.to && !coversNothing(covers);

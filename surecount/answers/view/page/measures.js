@@ -18,6 +18,8 @@ export const measuresOf = (aggregate) => KINDS.flatMap((kind) => (aggregate[kind
   return { id: `${kind}.${name}`, kind, name, text, isNumber, isMergeable: kind !== "distinct", head: `${isNumber ? "#" : " "}${kind === "sum" ? name : `${kind} ${name}`}` };
 }));
 
+export const sumsOf = (aggregate) => measuresOf(aggregate).filter(({ kind }) => kind === "sum");
+
 export const valueOf = (row, { kind, name }) => (kind ? row[kind]?.[name] : row.count);
 
 const has = (row, mark, { kind, name }) => Boolean(row[mark]?.[kind]?.includes(name));

@@ -1,7 +1,7 @@
 // What the user has chosen, and what the view last said about itself.
 import { chosen, keyIn } from "./address.js";
 import { DAY_MS, HOUR_MS, SPANS_MS, clockTime, dateAfter, isDate, spanStart } from "./clock.js";
-import { COUNT, cellOf, measuresOf } from "./measures.js";
+import { COUNT, cellOf, measuresOf, sumsOf } from "./measures.js";
 import { find, iso, visible } from "./show.js";
 
 const POINTS = 60;
@@ -77,8 +77,7 @@ export function sourceOf(one) {
 export const showable = (one) => [COUNT, ...measuresOf(one)].filter(({ isNumber }) => isNumber);
 
 export function measure(one = aggregate()) {
-  const some = showable(one);
-  return some.find(({ id }) => id === chosen("show")) ?? some.find(({ kind }) => kind === "sum") ?? COUNT;
+  return showable(one).find(({ id }) => id === chosen("show")) ?? sumsOf(one)[0] ?? COUNT;
 }
 
 // Bars that would cut windows cannot be chosen, nor those that the API would take for a key field.
