@@ -32,6 +32,7 @@ avg = ["tokens"]
 latest = ["tokens"]
 distinct = ["user"]
 window = "1 d"
+keep = "1 d"
 [[aggregate]]
 name = "large"
 key = [{key}]

@@ -47,6 +47,8 @@ def moved(pipeline: Pipeline, servers: str, folder: Path) -> Pipeline:
     data.pop("generation", None)  # nothing came before it there
     data["kafka"] = {"bootstrap_servers": servers}
     data["view"] = {"store": f"sqlite:///{folder}/view.db"}
+    for aggregate in data["aggregate"]:
+        aggregate.pop("keep", None)  # the answer has all windows
     if data["source"].pop("topic_pattern", None):
         data["source"]["topics"] = [pipeline.first_topic]
     for pathway, settings in zip(pipeline.source.pathway, data["source"]["pathway"], strict=True):
