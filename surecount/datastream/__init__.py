@@ -11,7 +11,7 @@ With ``deduplicate = "inline"``, :mod:`surecount.datastream.inline` comes betwee
 from __future__ import annotations
 
 from argparse import Namespace
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from os import PathLike
 from typing import Any
@@ -22,7 +22,7 @@ from pyflink.java_gateway import get_gateway
 
 from surecount import pipelines
 from surecount._util.private_parts import java_of
-from surecount.datastream import inline, own_streams
+from surecount.datastream import inline, output_streams, own_streams
 from surecount.datastream.connectors import read_batches, split_blocks
 from surecount.datastream.keyed import Shuffle
 from surecount.datastream.parts import SOURCE, Part, bundles, watermarks_of
@@ -55,14 +55,16 @@ class Records:
 
 @dataclass(frozen=True)
 class Counted:
-    """The outputs of :func:`aggregate`. Each is a ``DataStream`` of strings, with one JSON object in each."""
+    """The outputs of :func:`aggregate`. Each property is a ``DataStream`` of strings, with one JSON object in each."""
 
     _part: Part
+    _blocks: DataStream
     _results: Any
     _corrections: Any
     _rejects: Any
     _is_of_kafka: bool
     _dropped: Any = None
+    _rows: dict[tuple[str, bool], DataStream] = field(default_factory=dict)
 
     @cached_property
     def results(self) -> DataStream:
@@ -87,6 +89,39 @@ class Counted:
         return self._texts(
             self._rejects, get_gateway().jvm.surecount.outputs.Texts.OfRejects(self._is_of_kafka), "rejects"
         )
+
+    @cached_property
+    def running(self) -> DataStream:
+        """The totals of open windows, like results with ``open`` and ``as_of``. Each replaces the one before.
+
+        Raises SurecountError unless an aggregate has the setting ``running``.
+        """
+        return output_streams.running_texts(self._part, self._blocks)
+
+    def rows(self, aggregate: str, *, running: bool = False) -> DataStream:
+        """An aggregate's results and corrections as typed rows. Add up those of a key and window.
+
+        With ``running``, the rows are the totals of open windows instead, and each replaces the one before. Raises
+        SurecountError if the pipeline lacks the aggregate, or its setting ``running``.
+
+        | columns, in this order | type in the Table API |
+        |---|---|
+        | the fields of the key | `STRING`, `BIGINT` or `BOOLEAN` |
+        | `window_start`, `window_end` | `TIMESTAMP(3)`, in UTC |
+        | `count`, and `late`: the part from corrections | `BIGINT` |
+        | `as_of`, with `running`, in place of `late` | `TIMESTAMP(3)` |
+        | each sum, named after its field | `DECIMAL(38, scale)`, also of integers; `DOUBLE` of floats |
+        | for a field `f`: `min_f`, `max_f`, `avg_sum_f`, `avg_count_f`, `latest_f`, `latest_time_f`, `distinct_f` | like a sum, a count, a time, or the field |
+        | `partial` | `BOOLEAN` |
+
+        In Python, these are ``Decimal`` and naive ``datetime``. Dots in names become ``_``, and a name that is taken
+        gets a number, as in ``count_2``. A row is ``partial`` if it may lack records or distinct values, or if a number
+        is null because it does not fit its type. Float sums lack their remainders.
+        """  # noqa: E501
+        if (aggregate, running) not in self._rows:
+            stream = output_streams.typed_rows(self._part, self._blocks, aggregate, running=running)
+            self._rows[aggregate, running] = stream
+        return self._rows[aggregate, running]
 
     def _texts(self, records: Any, function: Any, name: str) -> DataStream:
         return self._part.named(DataStream(records.map(function, Types.STRING().get_java_type_info())), f"{name}_json")
@@ -220,11 +255,10 @@ def aggregate(
     reported = java_of(merged).transform(closing, MERGED.get_java_type_info(), java.watermarks.ClosingReporter(closing))
 
     # Python sends results and corrections in blocks. Split them into records in the JVM.
-    results = split_blocks(
-        part.chained(merged, DataStream(reported), "closing"), java.outputs.Results(), part.uid("unpack")
-    )
+    blocks = part.chained(merged, DataStream(reported), "closing")
+    results = split_blocks(blocks, java.outputs.Results(), part.uid("unpack"))
     corrections = results.getSideOutput(java.outputs.Outgoing.CORRECTIONS)
-    return Counted(part, results, corrections, rejects, isinstance(records, Records), dropped)
+    return Counted(part, blocks, results, corrections, rejects, isinstance(records, Records), dropped)
 
 
 def write(counted: Counted) -> None:
