@@ -48,6 +48,8 @@ def test_files_and_notes_are_those_of_the_rows(view, monkeypatch):
     answers, all_heads = Answers(pipeline), set()
     for question in QUESTIONS:
         query = parse(pipeline, None, **question)
+        if not question:  # all rows, for which PostgreSQL has a cursor
+            query = replace(query, limit=1 << 62)
         whole = answers.ask(query)
         columns = columns_of(query, whole.rows)
         all_heads.update(columns)
