@@ -82,7 +82,9 @@ def test_a_customers_day_is_found_by_name_month_and_day_and_has_an_address(page:
     picture(page, "customer")
     section(page, "Months").get_by_role("link", name="December 2025").click()
     assert len(cells(page, "Days")) == 31
-    assert ["monthly", "December 2025", *desk.used("2025-12", ACME), "list"] in cells(page, "Total")
+    hourly, _, monthly = cells(page, "Total")
+    assert monthly == ["monthly", "December 2025", *desk.used("2025-12", ACME), "list"]
+    assert hourly[1] == "2025-12-05 18:00 to 2026-01-01 00:00"  # it is kept for 30 days
     section(page, "Days").get_by_role("link", name=DAY).click()
     expect(page).to_have_url(f"{desk.url}/{OF_THE_DAY}")
 
@@ -233,6 +235,8 @@ def test_each_box_names_its_time_and_the_periods_do_not_follow_the_chooser(page:
         expect(section(page, name)).to_contain_text("Covers 2025-11-10 to 2025-12-31 (America/New_York). From the")
     for name in ("January 2026 so far", "Books", "Rejects"):
         expect(section(page, name)).to_contain_text("Covers ")
+    visit(page, desk, f"{OF_ACME}&first=2026-01-01&last=2026-01-31")
+    assert [row[1] for row in cells(page, "Total")[1:]] == ["January 2026 so far"] * 2
     visit(page, desk, "?aggregate=daily&each=year")
     page.get_by_text("As a table").click()
     assert [row[0] for row in cells(page, "Over time", 1)] == ["2026 (so far)", "2025"]

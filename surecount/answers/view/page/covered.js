@@ -23,11 +23,14 @@ function wholeDays(one, row, span) {
   return [start.slice(0, 10) + MIDNIGHT, dateAfter(start, ...length) + MIDNIGHT];
 }
 
+// The start of the first window that the view has not deleted, if it has deleted any.
+const firstKept = ({ kept, incomplete }) => (incomplete <= kept ? incomplete : kept);
+
 // The clock times of that part of a row of whole days which an answer covers, or null.
 export function daysOf(one, row, span, covers = {}) {
   const days = wholeDays(one, row, span);
   if (!days || span === "window") return days;
-  return [latest(days[0], clockTime(covers.from), clockTime(covers.kept)), earliest(days[1], clockTime(covers.to))];
+  return [latest(days[0], clockTime(covers.from), clockTime(firstKept(covers))), earliest(days[1], clockTime(covers.to))];
 }
 
 // "December 2026" for all of it, "2026-12-10 to 2026-12-31" for a part, and the start of anything shorter than a day.
@@ -53,13 +56,21 @@ export function boundsName({ from, to }) {
 // Whether the bounds of a question lie within one window, so that it has none.
 export const coversNothing = ({ from, to }) => Boolean(from && to && from >= to);
 
+const lacksOpen = (one, { to }) => !one.running_ms && !one.isFormer && !(to && state.asOf.watermark && to <= state.asOf.watermark);
+
+// The name of the time that an answer has: without the deleted windows, and marked if its end is still open.
+export function coveredName(one, covers) {
+  const from = latest(covers.from, firstKept(covers));
+  const name = boundsName(coversNothing({ ...covers, from }) ? covers : { ...covers, from });
+  return covers.to && lacksOpen(one, covers) ? `${name} so far` : name;
+}
+
 // Why an answer may lack records of the time that it covers.
 export function gapsOf(one, { from, to, kept, incomplete }) {
   const { watermark } = state.asOf;
   const lacksOld = Boolean(kept) && !(from >= kept);
-  const lacksOpen = !one.running_ms && !one.isFormer && !(to && watermark && to <= watermark);
   return [
-    lacksOpen && (watermark ? `Windows that end after ${localTime(watermark)} are still open, and left out.` : "All windows are still open, and left out."),
+    lacksOpen(one, { to }) && (watermark ? `Windows that end after ${localTime(watermark)} are still open, and left out.` : "All windows are still open, and left out."),
     lacksOld && `The view has deleted the windows until ${localTime(kept)}.`,
     incomplete && !(incomplete <= kept) && `Windows before ${localTime(incomplete)} may be incomplete: Kafka had deleted records.`,
   ].filter(Boolean);
@@ -68,5 +79,5 @@ export function gapsOf(one, { from, to, kept, incomplete }) {
 // The sentences below a box.
 export function coverage(one, covers) {
   if (coversNothing(covers)) return `No window of ${one.name} begins in these days: it has windows of ${one.window}.`;
-  return [`Covers ${boundsName(covers)} (${shownZone()}).`, ...gapsOf(one, covers)].join(" ");
+  return [`Covers ${coveredName(one, covers)} (${shownZone()}).`, ...gapsOf(one, covers)].join(" ");
 }

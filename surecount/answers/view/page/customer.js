@@ -3,7 +3,7 @@ import { chosen } from "./address.js";
 import { askNewest, askRows, keyParameter, paced } from "./api.js";
 import { equip, following, note, sayInBox, sectionOf } from "./boxes.js";
 import { MIDNIGHT, dateAfter, shownZone } from "./clock.js";
-import { boundsName, coverage, coversNothing, daysOf, gapsOf, rowName } from "./covered.js";
+import { coverage, coveredName, coversNothing, daysOf, gapsOf, rowName } from "./covered.js";
 import { offer } from "./downloads.js";
 import { fieldName, keyTitle } from "./key_names.js";
 import { keyCells, linkTo, toKey } from "./links.js";
@@ -37,9 +37,9 @@ async function readTotals(isWanted) {
   const rows = fitting.map((one, at) => {
     const { rows: [row], covers, error } = answers[at];
     const hasRecords = canExplain(one) && covers.from && covers.to && !coversNothing(covers);
-    const time = error ?? (coversNothing(covers) ? "no window begins in these days" : boundsName(covers));
+    const time = error ?? (coversNothing(covers) ? "no window begins in these days" : coveredName(one, covers));
     const numbers = [COUNT, ...sums].map((each) => (row ? cellOf(row, each) : each === COUNT && !error && !hasNoWindows(one, covers) ? 0 : ""));
-    const marks = row ? `${isPartial(row) ? " (partial)" : ""}${row.open ? " (so far)" : ""}` : "";
+    const marks = row ? `${isPartial(row) ? " (partial)" : ""}${row.open ? " so far" : ""}` : "";
     return { cells: [one.name, time + marks, ...numbers, hasRecords ? recordsLink("list", one, key(), covers) : ""] };
   });
   show("totals", ["aggregate", "covers", COUNT.head, ...sums.map(({ head }) => head), "single records"], rows);
