@@ -31,8 +31,9 @@ from surecount.errors import UNCHECKED, SurecountError
 from surecount.history.evidence.input import failed_jobs
 from surecount.history.generations import SwitchWatch, as_deployed
 from surecount.history.journal.generations import OtherGenerationError
+from surecount.model import config
 from surecount.model.config import Pipeline
-from surecount.model.config.stored import config_of
+from surecount.model.config.stored import config_of, with_rest_of_aggregates
 from surecount.operate.lifecycle import opening
 from surecount.operate.lifecycle.clusters import cluster_if_any, find_cluster, flink_url, with_past
 from surecount.operate.lifecycle.unchecked import unwritten_output
@@ -111,7 +112,16 @@ def view(
                 for member in stores:
                     out.print(f"filling {member.database}", soft_wrap=True)
                 upgraded = _wait_for_change(filling, note_losses, partial(_upgraded, directory, flink, began_ms))
-            present = upgraded or next(generations)
+            present = _with_rest_of_file(upgraded or next(generations), pipeline, tell)
+
+
+def _with_rest_of_file(deployed: Pipeline, file: Path, tell: Callable[[str], object]) -> Pipeline:
+    """The run ledger lacks ``keep`` and ``publish``, and the deployed file may have a new aggregate with them."""
+    try:
+        return with_rest_of_aggregates(deployed, config.load(file))
+    except SurecountError as error:
+        tell(f"{error.message}; the aggregates keep their settings of keep and publish")
+        return deployed
 
 
 def _upgraded(directory: Path, flink: str | None, since_ms: int, present: Pipeline) -> Pipeline | None:

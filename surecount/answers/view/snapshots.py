@@ -14,6 +14,7 @@ from sqlalchemy import Connection, select
 from surecount.answers.view.entries import shape_of
 from surecount.answers.view.fitting import check_range
 from surecount.answers.view.group_pages import follows_keys, is_page_of_spans, shortened
+from surecount.answers.view.incomplete import read_incomplete_before
 from surecount.answers.view.layout import read_generation
 from surecount.answers.view.marks import Tally
 from surecount.answers.view.migrations import sample_age
@@ -309,12 +310,8 @@ def _deleted_before(snapshot: Snapshot, query: Query) -> str | None:
 def _incomplete_before(snapshot: Snapshot, query: Query) -> str | None:
     if snapshot.as_of.incomplete_until is None:
         return None
-    missing = read_missing(snapshot.connection, snapshot.tables)
-    ends = [one.lacking_before(query.aggregate.window) for one in missing]
-    if (lacks_until := read_generation(snapshot.connection, snapshot.tables).lacks_until) is not None:
-        ends.append(window_bounds.end(query.aggregate.window, lacks_until))
-    before = format_ms(max(ends))
-    return before if (query.since or "") < before else None
+    before = read_incomplete_before(snapshot.connection, snapshot.tables, query.aggregate.window)
+    return before if before and (query.since or "") < before else None
 
 
 def _covered(snapshot: Snapshot, query: Query) -> Range:

@@ -161,13 +161,10 @@ def wanted_sent_files(pipeline: Pipeline, cluster: Cluster) -> Topic:
     return _topic(pipeline.sent_files_topic, 1, cluster, _capped(pipeline, _SENT_FILES_BYTES), config)
 
 
-def wanted_published(pipeline: Pipeline, name: str, cluster: Cluster) -> Topic:
-    """A topic of ``aggregate.publish``, with the settings to create it with. It follows that of results."""
-    results = cluster.topics.get(pipeline.topics.results)
-    largest = _capped(pipeline, largest_batches(pipeline)[pipeline.topics.results])
-    if results is None:
-        return _topic(name, 1, cluster, largest, _COMPACTED)
-    return _topic(name, results.partitions, cluster, min(largest, results.max_message_bytes), _COMPACTED)
+def wanted_published(pipeline: Pipeline, name: str, partitions: int, cluster: Cluster) -> Topic:
+    """A topic of ``aggregate.publish``, with the settings to create it with. A row is about as large as a result."""
+    largest = largest_batches(pipeline)[pipeline.topics.results]
+    return _topic(name, partitions, cluster, _capped(pipeline, largest), _COMPACTED)
 
 
 def _topic(name: str, partitions: int, cluster: Cluster, max_bytes: int, own: Mapping[str, str]) -> Topic:

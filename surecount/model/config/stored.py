@@ -55,9 +55,14 @@ def with_rest_of(stored: Pipeline, present: Pipeline) -> Pipeline:
     kept = {name: getattr(present.topics, name) for name in ("journal", "periods", "retention")}
     topics = stored.topics.model_copy(update=kept)
     tables = {name: getattr(present, name) for name in ("view", "spool", "audit")}
+    return with_rest_of_aggregates(stored.model_copy(update={"topics": topics, **tables}), present)
+
+
+def with_rest_of_aggregates(stored: Pipeline, present: Pipeline) -> Pipeline:
+    """Give each aggregate the settings of its namesake in ``present`` that are never stored."""
     unstored = {aggregate.name: aggregate.model_dump(include={*NO_RULES}) for aggregate in present.aggregate}
     aggregates = [aggregate.model_copy(update=unstored.get(aggregate.name)) for aggregate in stored.aggregate]
-    return stored.model_copy(update={"topics": topics, "aggregate": aggregates, **tables})
+    return stored.model_copy(update={"aggregate": aggregates})
 
 
 def as_generation(pipeline: Pipeline, generation: int) -> Pipeline:

@@ -37,6 +37,7 @@ from surecount.operate.doctor.facts import Unknown
 from tests.support.commands import run_command
 from tests.support.logins import admin_of, kafka_threads, set_password
 from tests.support.pipelines import read_committed, running_stack
+from tests.support.published import published
 from tests.support.terminal import refusal
 
 PIPELINE = """
@@ -58,6 +59,7 @@ name = "per_customer"
 key = ["customer"]
 sum = ["amount"]
 window = "2 s"
+publish = "shop.totals"
 
 [checkpoint]
 interval = "2 s"
@@ -153,6 +155,8 @@ def test_the_rights_are_sufficient_to_answer_for_a_number(stack: Stack, folder: 
         grant(stack.kafka_as_admin, [one.right for one in needed(pipeline, [role])], f"User:{role}")
         wait_until(partial(_reads_journal, user), 120, f"the rights of {role}")
         assert ("voided" if role == "explain" else "bob") in surecount(*command)
+    surecount("view", "reader.json", "--once", "--accept", "unchecked")  # a reader may not list transactions
+    assert "bob" in {row["customer"] for row in published(pipeline, "per_customer")}
 
 
 def _reads_journal(pipeline: Pipeline) -> bool:

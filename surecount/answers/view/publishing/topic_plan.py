@@ -14,16 +14,17 @@ from surecount.model.config import Pipeline
 def plan(pipeline: Pipeline, *, ask: bool = True) -> list[Planned]:
     """The published topics. They are ``unknown`` without ``ask``."""
     names = [*pipeline.published.values()]
-    cluster = UNKNOWN
+    cluster, partitions = UNKNOWN, 1
     if ask and names:
         admin = Admin(pipeline.kafka)
-        cluster = topics.with_defaults(admin, topics.describe(admin, names, if_shown=[pipeline.topics.results]))
+        cluster = topics.with_defaults(admin, topics.describe(admin, names))
+        if results := admin.topics([pipeline.topics.results]).get(pipeline.topics.results):
+            partitions = len(results.partitions)
     planned = []
     for name in names:
         faults = published_faults(cluster.topics[name], cluster) if name in cluster.topics else ()
-        planned.append(
-            planned_topic(pipeline.kafka, PUBLISH, cluster, wanted_published(pipeline, name, cluster), faults)
-        )
+        wanted = wanted_published(pipeline, name, partitions, cluster)
+        planned.append(planned_topic(pipeline.kafka, PUBLISH, cluster, wanted, faults))
     return planned
 
 
