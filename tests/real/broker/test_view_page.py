@@ -12,6 +12,7 @@ from datetime import UTC, datetime, timedelta
 from functools import partial
 from pathlib import Path
 from typing import Any
+from urllib.parse import urljoin
 
 import pytest
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
@@ -279,7 +280,7 @@ def test_a_window_lists_its_records_at_a_click(browser: Browser, broker: Stack, 
         expect(page.locator("#records")).to_have_class("long stacked")
 
         path = "/v1/per_customer/explain"
-        answer = get(f"{page.url[:-1]}{path}?key=customer=ada&from=2026-01-31T09:59&to=2026-02-01&limit=1")
+        answer = get(f"{urljoin(page.url, path)}?key=customer=ada&from=2026-01-31T09:59&to=2026-02-01&limit=1")
         validate(answer.json(), document(pipeline)["paths"][path]["get"]["responses"]["200"]["content"][JSON]["schema"])
         assert (answer.json()["written"]["sum"], answer.json()["more"]) == ({"amount": 139}, 3)
 
