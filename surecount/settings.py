@@ -173,8 +173,8 @@ class EventTimeField(TypedDict, total=False):
     format: str | None
     """The layout of any other text, by `strptime` codes, such as `%d/%b/%Y:%H:%M:%S %z`. It replaces `unit`."""
     zone: str | None
-    """The time zone of texts without an offset, which are else rejected, or of numbers that are local times. Default
-    for dates: that of the windows."""
+    """The time zone of texts without an offset, which are else rejected, or of numbers that are local times. `%Z` reads
+    its abbreviations. Default for dates: that of the windows."""
     zone_name: bool
     """Whether to ignore the name of a zone after a text's offset, as Go, Java and JavaScript print it."""
 
