@@ -32,7 +32,8 @@ def run(session: Session, sizes_mib: Sequence[int], rate: int, seconds: int) -> 
             try:
                 memory = _memory(session, program, size_mib, schedule)
             except SurecountError as error:
-                err.print(f"{program} on {size_mib:,} MiB: {error.message}", markup=False, soft_wrap=True)
+                cause = " ".join(error.message.splitlines()[:2])
+                err.print(f"{program} on {size_mib:,} MiB: {cause}", markup=False, soft_wrap=True)
                 too_small = f"{size_mib:,}"
                 continue
             # Flink SQL runs no Python, so the stack's fork server does not count for it.
