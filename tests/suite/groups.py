@@ -87,7 +87,7 @@ CORE = (
     _real("own_stacks", 17, may_be_cut=True),
     _real("security", 9.5),
     _real("released", 5),
-    _real("no_server", 1.5),
+    _real("no_server", 3),
 )
 """The groups that run in every CI after `make test`."""
 
