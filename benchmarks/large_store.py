@@ -21,24 +21,28 @@ import numpy as np
 from benchmarks.live import reference
 from benchmarks.tables import markdown
 from surecount.audit.outputs.offsets.matching import U64
+from surecount.audit.outputs.offsets.origins import OFFSET_BITS
 from surecount.audit.outputs.offsets.version_plans import Plans
-from surecount.audit.scratch.spill import leading_bits, rows_of
-from surecount.audit.subtotals import upkeep, volumes
+from surecount.audit.scratch.spill import hashed, leading_bits, rows_of, unhashed
+from surecount.audit.subtotals import sorted_ids, upkeep, volumes
 from surecount.audit.subtotals.count import Inputs
 from surecount.audit.subtotals.day_files import IdPart
-from surecount.audit.subtotals.days import Day
+from surecount.audit.subtotals.days import DAY_HOURS, Day, Hour
 from surecount.audit.subtotals.id_rows import ID_ROW, IdRows
 from surecount.audit.subtotals.id_screen import Likeness
 from surecount.audit.subtotals.id_search import IdFile, IdSearch
+from surecount.audit.subtotals.id_table import hashes_of_part
 from surecount.audit.subtotals.manifest import Manifest
 from surecount.audit.subtotals.store import Subtotals
 from surecount.audit.subtotals.subtotal import Subtotal
 from surecount.audit.subtotals.times import times_of
-from surecount.audit.tasks.kinds import EarlierFile, JudgeIds
+from surecount.audit.tasks.judging import PART_RECORDS
+from surecount.audit.tasks.kinds import IdSource, JudgeIds, SortIds
 from surecount.cli.console import out
 from surecount.cluster.flink.storage import Folder
 from surecount.cluster.kafka.ranges import Ranges
 from surecount.errors import SurecountError
+from surecount.history.dropped import KEPT
 from surecount.history.versions import ConfigVersion
 from surecount.model.config import parse
 from surecount.model.spec import DAY_MS, FOREVER, NEVER
@@ -48,7 +52,12 @@ _PARTITIONS = 64
 _FILE = 1_000_000
 _FILE_MS = _FILE // _EVENTS_PER_MS
 _REAL_FILES = 16
-_EARLIER_ROUNDS = 20
+_COLUMN_BITS = {"check": 24, "time": 14, "content": 24, "value": 16}
+_HOUR_FILES = 8
+_DAY_PARTS = _HOUR_FILES * _FILE * DAY_HOURS // PART_RECORDS
+_EARLIER_DAYS = 50
+_HOUR_COPIES = PART_RECORDS // 500 // (30 * DAY_HOURS)
+"""So many of a part's ids are old copies of each earlier hour."""
 _PART_BITS = 5
 _PART = 600_000 * _EVENTS_PER_MS >> _PART_BITS
 """The ids of ten minutes are sought in parts of so many."""
@@ -70,7 +79,7 @@ def run() -> None:
     """Print three tables. Raises SurecountError if a search misses an id."""
     ages = markdown(("days", "files", "heads", "s to open", "s to tidy up"), [_of_age(days) for days in (40, 400)])
     searches = markdown(("search", "files", "CPU µs for each event"), [*_searches()])
-    parts = markdown(("parts of a day", "CPU ms for a file of the day", "for an earlier file"), [*judged_parts()])
+    parts = markdown(("the ids of a day", "CPU ms for a million"), [*judged_parts()])
     out.print(ages, searches, parts, sep="\n", highlight=False, soft_wrap=True, markup=False)
 
 
@@ -96,7 +105,7 @@ def _searches() -> Iterator[list[str]]:
     """One part's ids in the recent files, and its old copies in those of a month."""
     chance = np.random.default_rng(1)
     with _store() as store:
-        stored = [_write_ids(store, number, chance) for number in range(_REAL_FILES)]
+        stored = [_of_part(_write_ids(store, number, _ids(chance, _FILE))) for number in range(_REAL_FILES)]
         names = cycle(file.name for _, file in store.pieces(_ranges(0, _REAL_FILES * _FILE)) if file)
         starts = range(0, 30 * DAY_MS, _FILE_MS)
         files = [IdFile(next(names), times_of(np.arange(ms - 2_000, ms + _FILE_MS, 500)), 0) for ms in starts]
@@ -119,30 +128,46 @@ def _searches() -> Iterator[list[str]]:
 
 
 def judged_parts() -> Iterator[list[str]]:
-    """The task that judges one part of a day's ids, for each file of a million records that it opens."""
+    """The tasks that sort an hour's ids and judge one part of a day's, for each million ids.
+
+    The part has its full size, and each earlier hour has as many rows in its range as the large meter's would.
+    """
     chance = np.random.default_rng(1)
     with _store() as store:
-        for number in range(_REAL_FILES):
-            _write_ids(store, number, chance)
-        pieces = store.pieces(_ranges(0, _REAL_FILES * _FILE))
-        before, day = Day(0, pieces[: _REAL_FILES // 2]), Day(1, pieces[_REAL_FILES // 2 :])
-        earlier = [EarlierFile(file.name, 0, _FILE) for file in before.files] * _EARLIER_ROUNDS
+        earlier_ids = np.concatenate([_write_ids(store, number, _ids(chance, _FILE)) for number in range(_HOUR_FILES)])
+        own_ids = unhashed(_ids(chance, PART_RECORDS) // np.uint64(_DAY_PARTS))
+        own_ids[:_HOUR_COPIES] = earlier_ids[hashed(earlier_ids) <= hashes_of_part(0, _DAY_PARTS)[1]][:_HOUR_COPIES]
+        for number, ids in enumerate(own_ids.reshape(-1, _FILE), _HOUR_FILES):
+            _write_ids(store, number, ids)
+        pieces = store.pieces(_ranges(0, _HOUR_FILES * _FILE + PART_RECORDS))
+        before, day = Day(0, pieces[:_HOUR_FILES]), Day(1, pieces[_HOUR_FILES:])
+
+        hours = [Hour(0, 0, before.files), Hour(1, 0, day.files)]
+        sort_s, _ = (_cpu_s(partial(list, SortIds(hour).run(store))) for hour in hours)
+        earlier, own = (IdSource(sorted_ids.name_of(hour), 0, hour.records, is_sorted=True) for hour in hours)
+        stored = store.manifest.folder.folder("sorted-ids").folder(earlier.name).size()
+        yield [f"sort, into {stored / earlier.records:.0f} B each", f"{sort_s / _HOUR_FILES * 1e3:.0f}"]
+
         likeness = Likeness.of(_versions()[0].pipeline, _versions())
-        for parts in (4, 32, 1_024):
-            part = IdPart(day.name(), 0, parts)
-            alone, both = (JudgeIds(day, part, likeness, files, before.ranges, {}, {}) for files in ((), earlier))
-            own_s, both_s = (_cpu_s(partial(list, task.run(store))) for task in (alone, both))
-            yield [f"{parts:,}", f"{own_s / len(day.files) * 1e3:.1f}", f"{(both_s - own_s) / len(earlier) * 1e3:.1f}"]
+        alone = JudgeIds(day, IdPart(day.name(), 0, _DAY_PARTS), likeness, [own], (), before.ranges, {}, {})
+        both = replace(alone, earlier=[earlier] * DAY_HOURS * _EARLIER_DAYS)
+        own_s, both_s = (_cpu_s(partial(list, task.run(store))) for task in (alone, both))
+        millions = PART_RECORDS / _FILE
+        yield ["judge", f"{own_s / millions * 1e3:.0f}"]
+        yield ["seek in one earlier day", f"{(both_s - own_s) / millions / _EARLIER_DAYS * 1e3:.1f}"]
 
 
-def _write_ids(store: Subtotals, number: int, chance: np.random.Generator) -> U64:
-    """Write a full file. Returns its ids of the first part."""
-    ids = _ids(chance, _FILE)
-    others = {name: chance.integers(1 << 14, size=_FILE) for name in ("check", "time", "content", "value")}
-    rows = rows_of(ID_ROW, _FILE, id=ids, position=np.arange(_FILE), **others)
+def _write_ids(store: Subtotals, number: int, ids: U64) -> U64:
+    """Write a full file, and return its ids. Each column has as many bits as the large meter's."""
+    chance = np.random.default_rng(number)
+    others = {name: chance.integers(1 << bits, size=_FILE) for name, bits in _COLUMN_BITS.items()}
+    records = np.arange(number * _FILE, (number + 1) * _FILE)
+    positions = records % _PARTITIONS << OFFSET_BITS | records // _PARTITIONS
+    rows = rows_of(ID_ROW, _FILE, id=ids, position=positions, fate=KEPT, **others)
     partitions = [("main", *at) for at in _ranges(0, 0)]
-    store.write(replace(_nothing(), ids=IdRows(rows, partitions)), _ranges(number * _FILE, (number + 1) * _FILE))
-    return _of_part(ids)
+    subtotal = replace(_nothing(), records=Counter(raw=_FILE), ids=IdRows(rows, partitions))
+    store.write(subtotal, _ranges(number * _FILE, (number + 1) * _FILE))
+    return ids
 
 
 def _ids(chance: np.random.Generator, size: int) -> U64:

@@ -14,7 +14,7 @@ from surecount.audit.subtotals import collector, days, id_table, upkeep
 from surecount.audit.subtotals.archive import Archive
 from surecount.audit.subtotals.manifest import Manifest
 from surecount.audit.tasks import kinds as tasks
-from surecount.audit.tasks import planner
+from surecount.audit.tasks import judging, planner
 from surecount.audit.tasks.work import Work
 from surecount.cluster.kafka import topics
 from surecount.cluster.kafka.reader import TopicReader
@@ -42,6 +42,15 @@ def small_files(monkeypatch):
     monkeypatch.setattr(planner, "LEAST_MERGES", 0)
     monkeypatch.setattr(collector, "MOST_RECORDS", 4)
     monkeypatch.setattr(days, "STRETCH_FILES", 2)
+
+
+@pytest.fixture(params=[False, True], ids=["small days", "large days"])
+def has_large_days(request, monkeypatch):
+    """The ids of large days are sorted first."""
+    if request.param:
+        monkeypatch.setattr(judging, "UNSORTED_PARTS", 0)
+        monkeypatch.setattr(collector, "MOST_RECORDS", 2)
+    return request.param
 
 
 @pytest.fixture
@@ -123,13 +132,13 @@ def work_done(monkeypatch):
         patch.setattr(Archive, "read", read_member)
         patch.setattr(Work, "run_shipped", as_subtask)
         patch.setattr(ListProof, "_take_ids", taken)
-        for kind in (tasks.CountRange, tasks.MergeStretch, tasks.JudgeIds, tasks.SeekIds):
+        for kind in (tasks.CountRange, tasks.MergeStretch, tasks.SortIds, tasks.JudgeIds, tasks.SeekIds):
             patch.setattr(kind, "run", counted(kind.run))
         yield done
 
 
 @pytest.mark.parametrize("where", [(), ON_FLINK], ids=["here", "on Flink"])
-def test_tasks_give_the_books_of_one_process_and_are_not_repeated(meter, monkeypatch, where):
+def test_tasks_give_the_books_of_one_process_and_are_not_repeated(meter, monkeypatch, where, has_large_days):
     expected = numbers(alone(meter, "audit"))
 
     with work_done(monkeypatch) as first:
@@ -139,7 +148,8 @@ def test_tasks_give_the_books_of_one_process_and_are_not_repeated(meter, monkeyp
 
     assert numbers(report) == numbers(again) == expected
     assert ("subtotals" in report, again["subtotals"]) == (False, {"stored": 12, "read": 0})
-    assert first.tasks.keys() == {"CountRange", "MergeStretch", "JudgeIds"}
+    assert first.tasks.keys() - {"SortIds"} == {"CountRange", "MergeStretch", "JudgeIds"}
+    assert bool(first.tasks["SortIds"]) == has_large_days
     assert (first.proven_rows, second.tasks, second.raw.total(), second.ids.total()) == (0, {}, 0, 0)
 
 
@@ -240,6 +250,7 @@ def repeat_a_result(meter, _monkeypatch):
 @pytest.mark.parametrize(
     "plant", [keep_a_copy, drop_an_event, reject_a_new_event, let_a_void_event_pass, repeat_a_result]
 )
+@pytest.mark.usefixtures("has_large_days")
 def test_a_planted_fault_is_found_both_ways(meter, monkeypatch, plant):
     meter.ask("audit")
     plant(meter, monkeypatch)
@@ -251,7 +262,7 @@ def test_a_planted_fault_is_found_both_ways(meter, monkeypatch, plant):
     assert kinds(expected["differences"])
     for report in (stored, on_flink):
         assert (report["differences"], report["books"]) == (expected["differences"], expected["books"])
-    assert not [*store_of(meter).glob("days/*")]
+    assert not [*store_of(meter).glob("days/*"), *store_of(meter).glob("sorted-ids/*")]
 
 
 @pytest.mark.parametrize(("copy", "said"), [({"amount": 70, "at": "2025-01-01"}, "differ"), ({"amount": 2}, "twice")])
@@ -264,6 +275,7 @@ def test_close_refuses_a_copy_that_differs_or_counts_twice(meter, copy, said, wh
 
 
 @pytest.mark.parametrize("is_followed", [True, False])
+@pytest.mark.usefixtures("has_large_days")
 def test_close_refuses_an_id_that_has_counted_in_the_month_before(meter, monkeypatch, is_followed):
     meter.live_until("2025-02-10")
     meter.send(2, id="e2")

@@ -15,13 +15,14 @@ _SIDE_BY_SIDE = 64
 
 
 class Narrowing:
-    """Fits one or more rows. Each then takes ``width`` bytes."""
+    """Fits one or more rows. Each then takes ``width`` bytes. The two rows ``sample`` give the same narrowing."""
 
-    __slots__ = ("_first", "_stretches", "width")
+    __slots__ = ("_first", "_stretches", "sample", "width")
 
     def __init__(self, rows: RowBytes) -> None:
         self._first = rows[0].tobytes()
-        varies = _reduced(np.bitwise_and, rows) != _reduced(np.bitwise_or, rows)
+        self.sample = np.stack([_reduced(np.bitwise_and, rows), _reduced(np.bitwise_or, rows)])
+        varies = self.sample[0] != self.sample[1]
         self._stretches = _stretches(len(varies), tuple(np.flatnonzero(varies).tolist()))
         self.width = int(varies.sum())
 

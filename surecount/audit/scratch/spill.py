@@ -55,6 +55,12 @@ def joined_rows(several: Sequence[Rows]) -> Rows:
     return joined
 
 
+def taken_rows(rows: Rows, numbers: npt.NDArray[np.int64]) -> Rows:
+    """The rows with some numbers. As plain bytes, they are copied many times faster."""
+    taken: Rows = rows.view(f"V{rows.dtype.itemsize}").take(numbers).view(rows.dtype)
+    return taken
+
+
 def hashed(keys: npt.NDArray[np.uint64]) -> npt.NDArray[np.uint64]:
     """The hashes by which a spill divides keys. No two keys have the same."""
     return keys * _FACTOR

@@ -28,7 +28,7 @@ from surecount.history.log import Offsets
 from surecount.history.stores import Folder
 
 VERSION = 1
-"""Raise it with each change to these files, or to :mod:`.id_screen`. All days are then merged and judged again."""
+"""Raise it with each change to these files, :mod:`.sorted_ids` or :mod:`.id_screen`. All are then made again."""
 _HEAD = "head.json"
 _NAME = re.compile(r"(?P<result>(?P<day>\d+)-\w+)(\.totals|-(?P<part>\d+)-of-(?P<parts>\d+)\.ids)")
 

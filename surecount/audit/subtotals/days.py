@@ -1,8 +1,8 @@
-"""Group the files of some ranges into days, and the files of a day into stretches that are merged. Pure."""
+"""Group the files of some ranges into days, and those of a day into stretches to merge and hours to sort. Pure."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import groupby
 from typing import NamedTuple
 
@@ -15,6 +15,9 @@ from surecount.model.spec import DAY_MS
 
 STRETCH_FILES = 16
 """So many files of a day are merged at most. Their rows must fit into memory, even if no two have the same key."""
+HOUR_FILES = 512
+"""The ids of so many files are sorted together at most. A worker's temporary file has them all."""
+DAY_HOURS = 24
 
 Intervals = dict[TopicPartition, list[tuple[int, int]]]
 """Ascending ranges of offsets, with gaps between them."""
@@ -61,9 +64,48 @@ class Day(NamedTuple):
             yield Day(self.number, self.pieces[first : first + STRETCH_FILES])
 
 
+class Hour(NamedTuple):
+    """Files that follow each other, have the same ``version`` of the rules, and end in the same hour since 1970.
+
+    A day has as many hours at any rate. Readings that begin at different offsets have all in common but the first.
+    """
+
+    number: int
+    version: int
+    files: Sequence[File]
+
+    @property
+    def records(self) -> int:
+        """The number of records in its files."""
+        return sum(file.records for file in self.files)
+
+    def name(self, *settings: object) -> str:
+        """The name of a result of its files and ``settings``. It changes when a file is counted again."""
+        return f"{self.number}-{digest_of([(file.name, file.at_ms) for file in self.files], *settings)}"
+
+
+def hour_of(file: File) -> int:
+    """The hour of a file's newest record. A wrong timestamp cannot move it past the file's count."""
+    return max(0, min(file.newest_ms, file.at_ms)) * DAY_HOURS // DAY_MS
+
+
 def day_of(file: File) -> int:
-    """The day of a file's newest record. A wrong timestamp cannot move it past the file's count."""
-    return max(0, min(file.newest_ms, file.at_ms)) // DAY_MS
+    """The day of that hour."""
+    return hour_of(file) // DAY_HOURS
+
+
+def hours_of(files: Iterable[File], version_of: Callable[[File], int]) -> list[Hour]:
+    """The hours of some files, which are in the order of their offsets."""
+    hours: list[Hour] = []
+    members: list[File] = []
+    for file in files:
+        version = version_of(file)
+        is_continued = 0 < len(members) < HOUR_FILES and version == hours[-1].version
+        if not is_continued or (file.records and hour_of(file) != hours[-1].number):
+            members = []
+            hours.append(Hour(hour_of(file), version, members))
+        members.append(file)
+    return hours
 
 
 def days_of(pieces: Iterable[Piece]) -> list[Day]:

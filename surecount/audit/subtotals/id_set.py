@@ -24,6 +24,8 @@ class IdSet:
     def __init__(self, ids: U64) -> None:
         self._hashes = np.sort(hashed(ids))
         first, last = self._hashes[[0, -1]].tolist() if len(ids) else (0, 0)
+        self.bounds: tuple[int, int] = first, last
+        """The least hash of its ids, and the greatest."""
         bits = min(len(ids).bit_length() + _SPARE_BITS, _MOST_BITS)
         self._first = np.uint64(first >> _UNSURE_BITS << _UNSURE_BITS)
         self._shift = np.uint64(max(_UNSURE_BITS, (last - first).bit_length() - bits))
@@ -42,11 +44,14 @@ class IdSet:
 
     def has(self, ids: U64) -> Mask:
         """Whether each id is one of them."""
-        hashes = hashed(ids)
-        found: Mask = self._is_taken.take(self._places(hashes), mode="clip")
-        likely = np.flatnonzero(found)
-        found[likely] = among(hashes[likely], self._hashes)
+        found = np.zeros(len(ids), bool)
+        found[self.find(hashed(ids))] = True
         return found
+
+    def find(self, hashes: U64) -> Ints:
+        """Which of some hashes are those of its ids."""
+        passed = np.flatnonzero(self._is_taken.take(self._places(hashes), mode="clip"))
+        return passed[among(hashes[passed], self._hashes)]
 
     def likely(self, hashes: U64) -> Ints:
         """Which of some hashes are those of its ids, if their last byte is ignored."""

@@ -17,7 +17,7 @@ import numpy as np
 from surecount.audit.outputs.offsets.matching import U64
 from surecount.audit.outputs.offsets.origins import OFFSET_BITS
 from surecount.audit.records.wide_ints import Ints, Mask
-from surecount.audit.scratch.spill import Rows, hashed, joined_rows, leading_bits, unhashed
+from surecount.audit.scratch.spill import Rows, hashed, joined_rows, leading_bits, taken_rows, unhashed
 from surecount.audit.subtotals.archive import Archive
 from surecount.audit.subtotals.byte_planes import Column, PlaneReader, encoded, steps_of, values_of
 from surecount.audit.subtotals.id_set import IdSet
@@ -54,7 +54,7 @@ def id_members(rows: Rows) -> dict[str, bytes]:
     members = {}
     is_indexed = np.zeros(len(rows), bool)
     for number, begin in enumerate(range(0, len(rows), _BLOCK_ROWS)):
-        block = _taken(rows, order[begin : begin + _BLOCK_ROWS])
+        block = taken_rows(rows, order[begin : begin + _BLOCK_ROWS])
         is_new = ~_are_repeats(block)
         is_indexed[begin : begin + _BLOCK_ROWS] = is_new
         members[f"rows-{number}"] = _block_member(block, is_new)
@@ -68,6 +68,13 @@ def id_members(rows: Rows) -> dict[str, bytes]:
     for number, chosen in enumerate(np.split(by_part, ends[:-1])):
         members[f"ids-{number}"] = _part_member(ids[chosen], row_numbers[chosen], bits)
     return members
+
+
+def hashes_of_part(number: int, parts: int) -> tuple[int, int]:
+    """The first and the last hash of one of so many equal parts of all ids. Stored verdicts rest on these bounds."""
+    begin = -(-(number << _SHARED_BITS) // parts)
+    end = -(-(number + 1 << _SHARED_BITS) // parts)
+    return begin << 64 - _SHARED_BITS, (end << 64 - _SHARED_BITS) - 1
 
 
 class IdTable:
@@ -111,10 +118,12 @@ class IdTable:
             return self.all()
         found_ids = []
         found_numbers = []
+        first, last = map(np.uint64, hashes_of_part(number, parts))
         # The file's own parts divide the same hashes, by their leading bits.
         for own in range((number << self._bits) // parts, -(-(number + 1 << self._bits) // parts)):
             ids, row_numbers = self._part(own).entries()
-            is_inside = leading_bits(ids, _SHARED_BITS) * parts >> _SHARED_BITS == number
+            hashes = hashed(ids)
+            is_inside = (first <= hashes) & (hashes <= last)
             found_ids.append(ids[is_inside])
             found_numbers.append(row_numbers[is_inside])
         return self._rows_at(np.concatenate(found_ids), np.concatenate(found_numbers))
@@ -129,7 +138,7 @@ class IdTable:
             block = np.empty(min(_BLOCK_ROWS, self._size - number * _BLOCK_ROWS), self._kind)
             indexed = self._fill(block, number)
             chosen = np.flatnonzero(np.isin(indexed, row_numbers, kind="table"))
-            rows = _taken(block, chosen)
+            rows = taken_rows(block, chosen)
             rows["id"] = ids[row_numbers.searchsorted(indexed[chosen])]
             found.append(rows)
         return joined_rows(found)
@@ -214,12 +223,6 @@ def _layout(kind: np.dtype[np.void]) -> _Layout:
     codes = [name for name in names if name not in ("id", "time", *digests, *rising)]
     planes = 1 + _PARTITION.itemsize + kind.itemsize - kind["id"].itemsize
     return _Layout(digests, rising, codes, planes)
-
-
-def _taken(rows: Rows, numbers: Ints) -> Rows:
-    """As plain bytes, rows are copied many times faster."""
-    taken: Rows = rows.view(f"V{rows.dtype.itemsize}").take(numbers).view(rows.dtype)
-    return taken
 
 
 def _bits(rows: int) -> int:

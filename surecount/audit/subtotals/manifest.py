@@ -68,6 +68,22 @@ class _WatchedStream:
         return getattr(self._stream, name)
 
 
+@contextmanager
+def reading(folder: Folder, name: str) -> Iterator[IO[bytes]]:
+    """Read a file within a block. Raises LostFileError, or SurecountError if it only cannot be read now."""
+    watched = None
+    try:
+        with folder.opened(name) as stream:
+            watched = _WatchedStream(stream)
+            yield cast(IO[bytes], watched)
+    except (SurecountError, *DAMAGE) as error:
+        is_unread = watched is None or watched.has_failed
+        if folder.has(name) and is_unread:
+            message = error.message if isinstance(error, SurecountError) else "a request has failed"
+            raise SurecountError(f"{name} cannot be read now: {message}") from error
+        raise LostFileError(f"{folder.uri}: {name} is missing or damaged") from error
+
+
 class Manifest:
     """The files in a folder. Its methods raise SurecountError if the folder cannot be reached.
 
@@ -190,16 +206,10 @@ class Manifest:
     @contextmanager
     def _reading(self, name: str, reader: Callable[[IO[bytes], str], T]) -> Iterator[T]:
         folder, in_folder = self._place(name)
-        watched = None
         try:
-            with folder.opened(in_folder) as stream:
-                watched = _WatchedStream(stream)
-                yield reader(cast(IO[bytes], watched), name)
-        except (SurecountError, *DAMAGE) as error:
-            is_unread = watched is None or watched.has_failed
-            if folder.has(in_folder) and is_unread:
-                message = error.message if isinstance(error, SurecountError) else "a request has failed"
-                raise SurecountError(f"{name} cannot be read now: {message}") from error
+            with reading(folder, in_folder) as stream:
+                yield reader(stream, name)
+        except LostFileError as error:
             self._heads.pop(name, None)
             self._ignored.add(name)
             self.unseal(volume_of(name))

@@ -21,6 +21,7 @@ from surecount.audit.subtotals.id_rows import IdRows
 from surecount.audit.subtotals.id_set import IdSet
 from surecount.audit.subtotals.manifest import SUFFIX, LostFileError, Manifest
 from surecount.audit.subtotals.rules import Rules, digest_of
+from surecount.audit.subtotals.sorted_ids import SortedIds
 from surecount.audit.subtotals.spool_numbers import SpoolNumbers
 from surecount.audit.subtotals.subtotal import Subtotal, with_totals_once
 from surecount.audit.subtotals.volumes import Series, index_of, volume_of
@@ -54,6 +55,7 @@ class Subtotals:
         self.rules = Rules(versions)
         self.entries = ProvenEntries(manifest.folder.folder("entries"), self.rules)
         self.days = DayFiles(manifest.folder.folder("days"), self.rules)
+        self.sorted_ids = SortedIds(manifest.folder.folder("sorted-ids"))
         self.problem = ""
         self.used: set[str] = set()
         """The files of other processes whose amounts were read."""
@@ -267,6 +269,7 @@ class Subtotals:
         with suppress(SurecountError):
             self.entries.discard_used()
             self.days.discard_all()
+            self.sorted_ids.discard_all()
             self.manifest.remove(self.used)
 
     def discard(self, ranges: Ranges) -> bool:
@@ -274,7 +277,7 @@ class Subtotals:
 
         Raises SurecountError.
         """
-        proofs = self.entries.discard_all() + self.days.discard_all()
+        proofs = self.entries.discard_all() + self.days.discard_all() + self.sorted_ids.discard_all()
         names = [file.name for file in self.files(ranges)]
         self.manifest.remove(names)
         if self.problem:

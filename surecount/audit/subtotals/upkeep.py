@@ -7,7 +7,7 @@ from collections.abc import Hashable, Iterable, Iterator, Sequence
 from surecount._util import clock
 from surecount.audit.subtotals import collector, volumes
 from surecount.audit.subtotals.choice import are_adjacent, gaps, in_a_row, overlap, spanned
-from surecount.audit.subtotals.days import day_of
+from surecount.audit.subtotals.days import day_of, hour_of
 from surecount.audit.subtotals.file_format import File
 from surecount.audit.subtotals.store import Subtotals
 from surecount.audit.subtotals.subtotal import added
@@ -67,6 +67,7 @@ def remove_useless(store: Subtotals, begins: Offsets) -> None:
             manifest.expire(ends, max((end for _, end in file.times), default=NEVER))
         manifest.save()  # first, so that nobody takes them for lost
         store.days.remove_before(day_of(expired[-1]) + 1)
+        store.sorted_ids.remove_before(max(map(hour_of, expired)) + 1)
     manifest.remove([*sorted(foreign), *(file.name for file in (*_covered(holding, row), *expired))])
 
 

@@ -1,8 +1,9 @@
 """The audit's heavy work, as a list of tasks that other processes can run.
 
-- :mod:`.kinds` has the tasks: count a range into files, merge the files of a day, judge one part of a day's ids,
-  and seek one part of the newest ids for the continuous audit.
+- :mod:`.kinds` has the tasks: count a range into files, merge the files of a day, sort the ids of an hour, judge
+  one part of a day's ids, and seek one part of the newest ids for the continuous audit.
 - :mod:`.planner` finds out which results a reading lacks, and divides their tasks into equal shares.
+  :mod:`.judging` does that for the verdicts on days.
 - :mod:`.work` is what a runner gets, and what runs a share. :mod:`.pool` runs the shares in local processes, and
   ``surecount.operate.amend.audit_job`` as a bounded Flink job.
 

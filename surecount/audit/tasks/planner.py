@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -11,30 +11,28 @@ from surecount._util import clock
 from surecount.audit.count.reading import Stored
 from surecount.audit.proofs.copies.earlier import IdReach
 from surecount.audit.proofs.inline.screened import Screened
-from surecount.audit.subtotals import collector, day_files
-from surecount.audit.subtotals.choice import divided, overlap, size
-from surecount.audit.subtotals.day_files import IdPart, IdVerdict
-from surecount.audit.subtotals.days import Day, clipped, covers, days_of, intervals_of
+from surecount.audit.subtotals import collector
+from surecount.audit.subtotals.choice import divided, size
+from surecount.audit.subtotals.days import DAY_HOURS, Day, days_of
 from surecount.audit.subtotals.file_format import File
 from surecount.audit.subtotals.found_files import FoundFiles
 from surecount.audit.subtotals.id_screen import Likeness
 from surecount.audit.subtotals.id_search import Found, SearchArea
 from surecount.audit.subtotals.store import Subtotals
-from surecount.audit.tasks.kinds import CountRange, EarlierFile, JudgeIds, MergeStretch, SeekIds, Task, cost_of_judging
+from surecount.audit.tasks.judging import Judging, id_parts
+from surecount.audit.tasks.kinds import CountRange, MergeStretch, SeekIds, Task, cost_of_judging
 from surecount.audit.tasks.work import LostWorkError, Runner, Work, shares_of
 from surecount.cluster.kafka.partition import TopicPartition
 from surecount.cluster.kafka.ranges import Ranges
 from surecount.errors import SurecountError
 from surecount.history.cuts.consistent_cut import Cut
-from surecount.history.log import Offsets, OnProgress
+from surecount.history.log import OnProgress
 
 if TYPE_CHECKING:
     from surecount.model.config import Pipeline
 
 LEAST_OFFSETS = 200_000
 """A reading of fewer offsets gains nothing by tasks."""
-PART_RECORDS = 3_000_000
-"""A part of a day's ids has about so many records at most. They are in memory at once."""
 LEAST_MERGES = 4
 """A command merges only if each worker gets so many stretches. Fewer files it reads faster itself."""
 _ROUNDS = 3
@@ -90,8 +88,10 @@ class Planner:
         begins = {at: reach.offsets.get(at, ends)[0] for at, ends in cut.sources.items()}
         # The reading takes a copy for unproven if Kafka has deleted its kept record.
         kept_from = {at: begin for at, (begin, _) in cut.sources.items() if at not in cut.skipped}
-        judging = _Judging(store, self._likeness, files, begins, kept_from)
+        judging = Judging(store, self._likeness, files, begins, kept_from)
         self._settle(days, judging, merges_all=False)
+        if days:
+            judging.remove_other_copies(range((days[0].number + 1) * DAY_HOURS, days[-1].number * DAY_HOURS), days)
         return Stored(store, cut.skipped, Screened.of(store, days, [*map(judging.verdicts, days)]))
 
     def count(self, ranges: Ranges, open_ended: Collection[TopicPartition], earlier: Ranges) -> None:
@@ -120,16 +120,19 @@ class Planner:
     def finish_days(self, days: Sequence[Day], files: Sequence[File]) -> None:
         """Merge and judge days that are over. Their ids are sought in ``files``."""
         begins = {at: 0 for day in days for at in day.ranges}
-        judging = _Judging(self._store, self._likeness, files, begins, {}) if self._pipeline.is_inline else None
+        judging = Judging(self._store, self._likeness, files, begins, {}) if self._pipeline.is_inline else None
         self._settle(days, judging, merges_all=True)
+        if judging and days:
+            # A ``close`` of an older month sorts its ids again.
+            judging.remove_other_copies(range((days[-1].number + 1) * DAY_HOURS), days)
 
     def seek(self, new: Day, area: SearchArea) -> list[Found] | None:
         """The earlier records of the ids in some whole files. None if one process would do, or a task has failed."""
-        workers = self._runner.workers(cost_of_judging(new, area.records))
+        workers = self._runner.workers(cost_of_judging(new.records, area.records))
         if workers == 1 and not self._runner.is_remote:
             return None
         results = FoundFiles(self._store.manifest.folder)
-        tasks = [SeekIds(new, part, area) for part in _id_parts(new, new.name(area), workers)]
+        tasks = [SeekIds(new, part, area) for part in id_parts(new, new.name(area), workers)]
 
         def missing() -> list[SeekIds]:
             names = results.names()
@@ -138,7 +141,7 @@ class Planner:
         self._run(lambda: _Round(missing(), workers, lambda: sum(task.cost for task in missing())))
         return results.take([task.part.name for task in tasks])
 
-    def _settle(self, days: Sequence[Day], judging: _Judging | None, *, merges_all: bool) -> None:
+    def _settle(self, days: Sequence[Day], judging: Judging | None, *, merges_all: bool) -> None:
         results = self._store.days
         stretches = [one for day in days for one in day.stretches() if len(one.pieces) > 1 and one.is_whole]
 
@@ -162,7 +165,13 @@ class Planner:
             return _Round([*tasks.values()], workers, undone)
 
         results.refresh()
-        self._run(plan)
+        for _ in range(_ROUNDS):
+            if judging:
+                self._sort(days, judging)
+            self._run(plan)
+            # A task that finds a sorted copy damaged has deleted it, and gives no verdict.
+            if not (judging and judging.has_lost_copies()):
+                break
         if self._pipeline.is_inline and judging is None:
             return  # it does not know which verdicts are needed
         # Another reading may begin or end within the first or the last day, and so needs other results for it.
@@ -170,6 +179,19 @@ class Planner:
         needed = [*map(results.totals_name, stretches), *(judging.result(day) for day in days if judging)]
         with suppress(SurecountError):
             results.remove_others(inner, needed)
+
+    def _sort(self, days: Sequence[Day], judging: Judging) -> None:
+        """Have the ids sorted that the missing verdicts on some days need."""
+        wanted = judging.sorts([day for day in days if judging.verdicts(day) is None])
+
+        def undone() -> int:
+            return sum(task.cost for task in judging.undone(wanted))
+
+        def plan() -> _Round:
+            tasks = judging.undone(wanted)
+            return _Round(tasks, self._runner.workers(sum(task.cost for task in tasks)), undone)
+
+        self._run(plan)
 
     def _run(self, plan: Callable[[], _Round]) -> None:
         """Run the tasks of a plan. If workers are lost, plan again: only what is missing is repeated."""
@@ -192,74 +214,6 @@ class Planner:
                 progress.report()
 
 
-class _Judging:
-    """Finds the verdicts on days, or their tasks.
-
-    A verdict holds if it has searched what ``files`` have between the offsets ``begins`` and its day, and if it relies
-    on no record before the offsets ``kept_from``.
-    """
-
-    def __init__(
-        self, store: Subtotals, likeness: Likeness, files: Sequence[File], begins: Offsets, kept_from: Offsets
-    ) -> None:
-        self._store = store
-        self._likeness = likeness
-        self._files = [*{file.name: file for file in files}.values()]
-        self._begins = begins
-        self._kept_from = kept_from
-        self._intervals = intervals_of(files)
-        self._holding: dict[IdPart, IdVerdict] = {}
-
-    def result(self, day: Day) -> str:
-        """The name of a day's verdicts."""
-        return day.name(day_files.VERSION, self._store.rules.digests, self._likeness)
-
-    def verdicts(self, day: Day) -> list[IdVerdict] | None:
-        """Those on all parts of a day. None if one is missing."""
-        for division in self._divisions(day):
-            if not self._missing(day, division):
-                return [self._holding[part] for part in division]
-        return None
-
-    def cost(self, day: Day) -> int:
-        """That of all its tasks."""
-        return cost_of_judging(day, sum(file.records for file in self._earlier(day)))
-
-    def tasks(self, day: Day, workers: int) -> list[JudgeIds]:
-        """Continue a division that the workers can share evenly, or begin one."""
-        divisions = [division for division in self._divisions(day) if len(division) % workers == 0]
-        divisions.append(_id_parts(day, self.result(day), workers))
-        missing = [self._missing(day, division) for division in divisions]
-        fewest = min(missing, key=lambda some: len(some) / some[0].parts if some else 0)
-        earlier = self._earlier(day)
-        before = self._before(day)
-        searched = clipped(self._intervals, before)
-        return [JudgeIds(day, part, self._likeness, earlier, before, searched, self._kept_from) for part in fewest]
-
-    def _divisions(self, day: Day) -> Iterator[list[IdPart]]:
-        result = self.result(day)
-        for parts in self._store.days.divisions(result):
-            yield [IdPart(result, number, parts) for number in range(parts)]
-
-    def _missing(self, day: Day, division: Sequence[IdPart]) -> list[IdPart]:
-        needed = clipped(self._intervals, self._before(day))
-        for part in division:
-            verdict = None if part in self._holding else self._store.days.verdict(part)
-            if verdict is None or not covers(verdict.searched, needed):
-                continue
-            if all(offset >= self._kept_from.get(at, 0) for at, offset in verdict.relies_from.items()):
-                self._holding[part] = verdict
-        return [part for part in division if part not in self._holding]
-
-    def _before(self, day: Day) -> Ranges:
-        return {at: (self._begins.get(at, begin), begin) for at, (begin, _) in day.ranges.items()}
-
-    def _earlier(self, day: Day) -> list[EarlierFile]:
-        before = self._before(day)
-        files = (file for file in self._files if overlap(before, file.ranges))
-        return [EarlierFile(file.name, self._store.version_of(file), file.records) for file in files]
-
-
 class _Progress:
     """Looks at the store every few seconds: workers report nothing but their results."""
 
@@ -278,12 +232,6 @@ class _Progress:
     def report_at_times(self) -> None:
         if clock.monotonic() >= self._due:
             self.report()
-
-
-def _id_parts(day: Day, result: str, workers: int) -> list[IdPart]:
-    """As many parts for each worker, which fit into memory."""
-    parts = workers * max(1, math.ceil(day.records / (PART_RECORDS * workers)))
-    return [IdPart(result, number, parts) for number in range(parts)]
 
 
 def _equal_parts(gap: Ranges, workers: int) -> list[Ranges]:
