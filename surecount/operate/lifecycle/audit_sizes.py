@@ -9,6 +9,9 @@ from surecount.model.config import Pipeline
 
 _ROW_BYTES = 4
 _INLINE_ID_BYTES = 19
+_SORTED_ID_BYTES = 25
+_UNSORTED_RECORDS = 24_000_000
+"""The ids of a day with more records are stored again, in the order of their parts."""
 _INGEST_ID_BYTES = 14
 _WRITES = 3
 _FOLLOWER_BYTES = 1 << 30
@@ -32,14 +35,11 @@ _OLD_COPIES_S = 14e-6
 """For each record, if one in 500 is an old copy."""
 _FOLLOWER_S = 6e-6
 """What the follower itself takes for a record that tasks have counted: it reads the subtotals, and judges all ids."""
-_PART_RECORDS = 3_000_000
-"""The ids of a day are judged in parts of so many."""
-_OWN_FILE_S = 0.37
-_OWN_FILE_PART_S = 0.078
-"""To judge a file with its day, and what each part adds to that."""
-_EARLIER_FILE_S = 0.024
-_EARLIER_FILE_PART_S = 0.001
-"""The same for each earlier file in which the day's ids are sought."""
+_SORT_S = 0.65e-6
+_JUDGE_S = 0.44e-6
+"""To sort an id, and to judge it with its day. A day that is too small to be sorted takes no longer than both."""
+_EARLIER_DAY_S = 0.021e-6
+"""What each earlier day in which it is sought adds to that."""
 _FOLLOWED_DAYS = 90
 """The follower seeks a day's ids in so many earlier days."""
 _CLOSED_DAYS = 50
@@ -76,15 +76,17 @@ def of(pipeline: Pipeline, rate: float, kept_s: float, aggregates: int, held: Op
     source = pipeline.source
     ids_kept_s = (2 * source.horizon + (source.remember or source.horizon)) / 1000
     of_subtotals = rate * (_ROW_BYTES * aggregates + _INLINE_ID_BYTES * pipeline.is_inline)
+    of_sorted = rate * _SORTED_ID_BYTES * (pipeline.is_inline and rate * _DAY_S > _UNSORTED_RECORDS)
+    stored_s = max(kept_s, ids_kept_s) if pipeline.is_inline else kept_s
     of_ids = rate * _INGEST_ID_BYTES * pipeline.has_ingest
     spill = _INLINE_SPILL_BYTES * pipeline.is_inline + _INGEST_SPILL_BYTES * pipeline.has_ingest
     rows = _OPEN_ROW_BYTES * held.rows
     of_state = max(rate * _SAVED_BYTES, rows / _SAVE_S) + _STORED_VALUE_BYTES * held.new_values
     return AuditSizes(
-        subtotals=round(of_subtotals * (max(kept_s, ids_kept_s) if pipeline.is_inline else kept_s)),
+        subtotals=round(of_subtotals * stored_s + of_sorted * min(stored_s, _FOLLOWED_DAYS * _DAY_S)),
         ids=round(of_ids * ids_kept_s),
         state=round(2 * rows + (2 * _VALUE_BYTES + _STORED_VALUE_BYTES) * held.values),
-        writes=_WRITES * (of_subtotals + of_ids) + of_state,
+        writes=_WRITES * (of_subtotals + of_ids) + of_sorted + of_state,
         memory=round(_FOLLOWER_BYTES + _VALUE_BYTES * held.values),
         temporary=round(rate * MONTH_S * spill),
     )
@@ -101,7 +103,7 @@ def subtasks(pipeline: Pipeline, rate: float) -> int:
     if pipeline.is_inline:
         recent = files(rate, 2 * pipeline.source.horizon / 1000 + 3_600)
         cores += recent * _RECENT_FILE_CORES + rate * _OLD_COPIES_S
-        cores += _judging_s(rate, _FOLLOWED_DAYS) / _DAY_S
+        cores += rate * (_SORT_S + _judging_s(_FOLLOWED_DAYS))
     return math.ceil(cores / _USABLE_CORES)
 
 
@@ -113,20 +115,18 @@ def keeps_up(rate: float) -> bool:
 def close_s(pipeline: Pipeline, rate: float, rows: float, workers: int, *, is_followed: bool) -> float:
     """The seconds to close a month with so many ``rows``, without an ingest job.
 
-    After a follower, only the first day and the last are judged. Without one, the tasks count the month, and with
-    inline ids also the month before.
+    After a follower, only the first day and the last are judged, and the last is sorted. Without one, the tasks count
+    the month, and with inline ids they also count the month before, and sort both.
     """
     of_tasks = 0.0
     if not is_followed:
         of_tasks += rate * MONTH_S * _COUNT_S * (2 if pipeline.is_inline else 1)
     if pipeline.is_inline:
-        of_tasks += _judging_s(rate, _CLOSED_DAYS) * (2 if is_followed else _MONTH_DAYS)
+        sorted_days, judged_days = (1, 2) if is_followed else (2 * _MONTH_DAYS, _MONTH_DAYS)
+        of_tasks += rate * _DAY_S * (sorted_days * _SORT_S + judged_days * _judging_s(_CLOSED_DAYS))
     return rows * _CLOSED_ROW_S + of_tasks / (workers * _USABLE_CORES)
 
 
-def _judging_s(rate: float, earlier_days: int) -> float:
-    """CPU seconds for the ids of one day. Each part opens all files, so they grow with the square of the rate."""
-    parts = math.ceil(rate * _DAY_S / _PART_RECORDS)
-    of_own = _OWN_FILE_S + parts * _OWN_FILE_PART_S
-    of_earlier = _EARLIER_FILE_S + parts * _EARLIER_FILE_PART_S
-    return rate * _DAY_S / _FILE_RECORDS * (of_own + earlier_days * of_earlier)
+def _judging_s(earlier_days: int) -> float:
+    """CPU seconds for one id, at any rate."""
+    return _JUDGE_S + earlier_days * _EARLIER_DAY_S

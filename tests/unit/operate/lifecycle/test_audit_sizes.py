@@ -3,7 +3,7 @@
 import pytest
 
 from surecount.audit.follow import delegation
-from surecount.audit.tasks import planner
+from surecount.audit.tasks import judging
 from surecount.model.config import parse
 from surecount.operate.lifecycle import audit_sizes
 from surecount.operate.lifecycle.audit_sizes import Open, close_s, keeps_up, of, subtasks
@@ -34,8 +34,21 @@ def test_subtasks_divide_the_records_and_the_ids_of_a_close_but_not_its_rows():
     assert close_s(meter(), 1_000, 1e6, 1, is_followed=True) == close_s(meter(), 9_000, 1e6, 4, is_followed=True) > 0
 
 
+def test_a_close_grows_like_its_events_and_the_large_meter_needs_under_an_hour():
+    inline = meter(event_id="id", deduplicate="inline")
+    small, large = (close_s(inline, rate, 0, 16, is_followed=True) for rate in (1_000, 100_000))
+    assert large == pytest.approx(100 * small)
+    assert close_s(inline, 100_000, 45e6, 16, is_followed=True) < 3_600
+
+
+def test_only_large_days_store_their_ids_twice():
+    inline = meter(event_id="id", deduplicate="inline")
+    small, medium, large = (of(inline, rate, 86_400, 1, Open(0, 0, 0)).subtotals / rate for rate in (10, 100, 1_000))
+    assert small == medium < large / 2
+
+
 def test_the_model_has_the_parts_of_the_planner():
-    assert audit_sizes._PART_RECORDS == planner.PART_RECORDS
+    assert audit_sizes._UNSORTED_RECORDS == judging.UNSORTED_PARTS * judging.PART_RECORDS
     assert audit_sizes._FOLLOWED_DAYS == delegation._SEARCHED_DAYS
 
 
