@@ -13,8 +13,8 @@ from surecount.audit.proofs.inline.proof import ListProof
 from surecount.audit.subtotals import collector, days, id_table, upkeep
 from surecount.audit.subtotals.archive import Archive
 from surecount.audit.subtotals.manifest import Manifest
-from surecount.audit.tasks import kinds as tasks
 from surecount.audit.tasks import judging, planner
+from surecount.audit.tasks import kinds as tasks
 from surecount.audit.tasks.work import Work
 from surecount.cluster.kafka import topics
 from surecount.cluster.kafka.reader import TopicReader

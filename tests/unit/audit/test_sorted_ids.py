@@ -256,7 +256,6 @@ def cost_of_an_id(path, monkeypatch, rate):
 @pytest.mark.parametrize("rates", [(1, 10), pytest.param((1, 10, 100), marks=full_suite_only)], ids=str)
 def test_an_id_costs_the_same_at_any_rate(tmp_path, monkeypatch, rates):
     first, *others = (cost_of_an_id(tmp_path / str(rate), monkeypatch, rate) for rate in rates)
-    print(first, others)
     for cost in others:
         assert cost == pytest.approx(first, rel=0.3)
 
