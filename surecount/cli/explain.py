@@ -6,6 +6,7 @@ import json
 import sys
 from collections.abc import Iterator, Mapping
 from contextlib import nullcontext
+from itertools import batched
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -14,7 +15,7 @@ import typer
 from surecount._util.without_pandas import without_pandas
 from surecount._util.wording import amount, plural
 from surecount.answers.view.spans import local_time
-from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, print_json, progress
+from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, progress
 from surecount.cli.notes import print_note
 from surecount.cli.rows import print_csv, print_table
 from surecount.cluster.flink.code import check_decode
@@ -26,6 +27,7 @@ from surecount.operate.lifecycle.explaining import Request, explained
 from surecount.operate.lifecycle.unchecked import refuse_unchecked
 
 _LISTED = 100
+_ENCODED_AT_ONCE = 200
 _NAMED_DIFFERENCES = 20
 _LONGEST_DETAIL = 120
 _Answer = Mapping[str, Any]
@@ -72,9 +74,10 @@ def explain(
         raise SurecountError("--all and --limit: two numbers of records", "choose one")
     if limit is None and not (all_records or as_json or as_csv):
         limit = _LISTED
-    answer = _ask(pipeline, Request(aggregate, key or (), since, until, zone, limit, read_all), directory, flink)
+    request = Request(aggregate, key or (), since, until, zone, limit, read_all, streams=True)
+    answer = _ask(pipeline, request, directory, flink)
     if as_json:
-        print_json(answer)
+        _print_json(answer)
     elif as_csv:
         _print_csv(answer)
     else:
@@ -98,13 +101,21 @@ def _ask(file: Path, request: Request, directory: Path, flink: str | None) -> _A
         return explained(pipeline, request, directory, flink, on_progress=bar)
 
 
-def _names(answer: _Answer, member: str) -> list[str]:
-    return [*dict.fromkeys(name for record in answer["records"] for name in record[member])]
+def _print_json(answer: _Answer) -> None:
+    """Print what ``print_json`` would, but the records as they are made."""
+    encode = json.JSONEncoder(indent=2, default=str).encode
+    before, opening_line, after = encode({**answer, "records": []}).partition('\n  "records": [')
+    sys.stdout.write(before + opening_line)
+    comma = ""
+    for some in batched(answer["records"], _ENCODED_AT_ONCE, strict=False):
+        sys.stdout.write(comma + encode(some).removeprefix("[").removesuffix("\n]").replace("\n", "\n  "))
+        comma = ","
+    print(f"\n  {after}" if comma else after)
 
 
 def _print_csv(answer: _Answer) -> None:
     plain = ["pathway", "topic", "partition", "offset", "time", "event_id", "start", "account", "detail"]
-    keys, fields = _names(answer, "key"), _names(answer, "fields")
+    keys, fields = answer["records"].names()
     heads = [*plain, *(f"key.{name}" for name in keys), *(f"fields.{name}" for name in fields), "value"]
     rows = (
         [
@@ -119,10 +130,11 @@ def _print_csv(answer: _Answer) -> None:
 
 
 def _print_table(answer: _Answer) -> None:
-    records = answer["records"]
+    records = [*answer["records"]]
     if not records:
         return
-    keys, fields = [name for name in _names(answer, "key") if name not in answer["key"]], _names(answer, "fields")
+    keys, fields = answer["records"].names()
+    keys = [name for name in keys if name not in answer["key"]]
     ids = ["event_id"] if any(record["event_id"] is not None for record in records) else []
     # Texts and booleans may be measured, too. A decimal's digits are a text in JSON.
     summed = {name for kind in TRAITS if TRAITS[kind].needs_numbers for name in answer["listed"].get(kind, ())}

@@ -41,6 +41,7 @@ def explain(
     limit: int | None = 100,
     skipped: int = 0,
     is_listed: IsListed | None = None,
+    streams: bool = False,
     everything: bool = False,
     timeout_s: float | None = None,
     on_progress: Callable[[int, int], object] | None = None,
@@ -51,6 +52,7 @@ def explain(
     - ``history``: what the run ledger knows, by job. Without it, all records are judged by ``pipeline``.
     - ``limit``: list so many records. The totals are of all.
     - ``skipped``: leave out so many records first. ``is_listed``: list only the records that it chooses.
+    - ``streams``: ``records`` is a :class:`Listed`, and no list
     - ``everything``: read all offsets, and not only the likely ones
     - ``on_progress``: gets the offsets read so far, and those planned so far. It may raise to end the search.
 
@@ -75,7 +77,16 @@ def explain(
         except DeletedError:  # retention has moved meanwhile
             proof = trail.of_question(question, everything=everything)
     has_ledger = any(one.is_recorded for past in (history or {}).values() for one in past.versions)
-    return describe(pipeline, question, proof, limit=limit, skipped=skipped, is_listed=is_listed, has_ledger=has_ledger)
+    return describe(
+        pipeline,
+        question,
+        proof,
+        limit=limit,
+        skipped=skipped,
+        is_listed=is_listed,
+        streams=streams,
+        has_ledger=has_ledger,
+    )
 
 
 def plan_of(pipeline: Pipeline, name: str | None, history: Mapping[str, Past] | None = None) -> AggregatePlan:
@@ -121,6 +132,7 @@ def describe(
     limit: int | None = None,
     skipped: int = 0,
     is_listed: IsListed | None = None,
+    streams: bool = False,
     has_ledger: bool = True,
 ) -> dict[str, Any]:
     """The JSON object of an answer."""
@@ -153,7 +165,7 @@ def describe(
         "listed": together(found.listed),
         "open": Totals(*plans).add_all(found.open).written(with_distinct=is_one_open),
         "accounts": {account: accounts[account] for account in get_args(Account) if account in accounts},
-        "records": [*records],
+        "records": records if streams else [*records],
         "more": records.more,
         "differences": [
             {"key": dict(zip(names, key, strict=False)), "start": time_text(start)}

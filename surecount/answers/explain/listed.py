@@ -46,6 +46,16 @@ class Listed:
         read_value = _value_reader(self._pipeline)
         return (_record(record, event, read_value(record)) for record, event in self._rows())
 
+    def names(self) -> tuple[list[str], list[str]]:
+        """The names in the members ``key`` and ``fields`` of all objects, in the order in which they first appear."""
+        keys: dict[str, object] = {}
+        fields: dict[str, object] = {}
+        for _, event in self._rows():
+            for field in event.plan.keys:
+                keys[field.name] = None
+            fields |= event.values
+        return [*keys], [*fields]
+
     def _events(self, record: Traced) -> list[Event]:
         if self._is_listed is None:
             return record.events

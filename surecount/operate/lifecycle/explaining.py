@@ -34,6 +34,7 @@ class Request:
     zone: str | None = None
     limit: int | None = None
     read_all: bool = False
+    streams: bool = False
 
 
 def explained(
@@ -52,7 +53,7 @@ def explained(
         question = _question(present, request, directory, flink)
     answer = explain(
         present, question.aggregate, key=question.key, begin=question.begin, end=question.end, history=question.past,
-        limit=request.limit, everything=request.read_all, on_progress=on_progress,
+        limit=request.limit, streams=request.streams, everything=request.read_all, on_progress=on_progress,
     )  # fmt: skip
     if question.notes and cluster_if_any(directory, flink) is not None:
         answer["unchecked"] = [NO_LEDGER]

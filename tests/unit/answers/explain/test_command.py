@@ -9,6 +9,8 @@ from typing import Any
 import pytest
 from typer.testing import CliRunner
 
+from surecount.answers.explain.answer import describe
+from surecount.answers.explain.records import Question
 from surecount.cli import explain as command
 from surecount.cli.main import app
 from tests.unit.answers.explain.world import HOUR, T0, World
@@ -20,7 +22,13 @@ def test_table_csv_json_and_exit_codes(monkeypatch: pytest.MonkeyPatch) -> None:
         world.send(0, id=event_id, customer="ada", ts=T0, amount=amount)
     world.close(T0 + HOUR)
     world.send(1, id="c", customer="ada", ts=T0 + 60_000, amount=5)
-    monkeypatch.setattr(command, "_ask", lambda *_: world.explain("ada", T0) | {"zone": "UTC"})
+    question = Question("usage", T0, T0 + HOUR, {"customer": frozenset(["ada"])})
+
+    def answer(**options: Any) -> dict[str, Any]:
+        return describe(world.pipeline, question, world.trail().of_question(question), **options) | {"zone": "UTC"}
+
+    monkeypatch.setattr(command, "_ask", lambda _, request, *__: answer(limit=request.limit, streams=request.streams))
+    monkeypatch.setattr(command, "_ENCODED_AT_ONCE", 3)
 
     def run(*options: str) -> Any:
         return CliRunner().invoke(app, ["explain", "p.toml", "--from", "2026-01-01", "--to", "2026-01-02", *options])
@@ -35,6 +43,10 @@ def test_table_csv_json_and_exit_codes(monkeypatch: pytest.MonkeyPatch) -> None:
         ("c", "correction", "5"),
     ]
     assert json.loads(run("--json").stdout)["listed"]["sum"] == {"amount": 15}
+    for limit in (1, 3, 4):
+        assert run("--json", "--limit", str(limit)).stdout == json.dumps(answer(limit=limit), indent=2) + "\n"
     world.log.begins["p.clean", 0] = 1
     shown = run()
     assert (shown.exit_code, "Kafka has deleted the records of p.clean" in shown.stdout) == (1, True)
+    question = Question("usage", T0, T0 + HOUR, {"customer": frozenset(["nobody"])})
+    assert run("--json").stdout == json.dumps(answer(), indent=2) + "\n"
