@@ -118,7 +118,7 @@ class Connection(HttpToolsProtocol):
     def on_response_complete(self) -> None:
         """Begin to wait for the next request."""
         self.lag = Lag()
-        super().on_response_complete()  # type: ignore[no-untyped-call]
+        super().on_response_complete()
 
     def pause_writing(self) -> None:
         """Begin to wait for the client to read."""
