@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import random
 from contextlib import closing
 from pathlib import Path
 from typing import Annotated
@@ -46,6 +47,8 @@ from benchmarks import (
     subtotals,
     throughput,
 )
+from benchmarks.breadth.cases import CASES as BREADTH_CASES
+from benchmarks.breadth.run import run as run_breadth
 from benchmarks.cases import CASES
 from benchmarks.drills.run import run as run_drills
 from benchmarks.live import backlog, footprint, smallest
@@ -461,6 +464,21 @@ def recount_command(
 ) -> None:
     """Compare a recount with the aggregate job, with and without event ids, beside a running job."""
     recount.run(context.obj, events)
+
+
+@app.command("breadth")
+def breadth_command(
+    context: typer.Context,
+    only: Annotated[
+        list[str] | None,
+        typer.Option(metavar="NAME", help=f"Run only this case: {', '.join(BREADTH_CASES)}. Repeatable."),
+    ] = None,
+    size: Annotated[int, typer.Option(min=1_000, help="Use this many events, then ten times as many.")] = 30_000,
+    rounds: Annotated[int, typer.Option(min=1, help="Repeat each run this often, programs alternating.")] = 3,
+    seed: Annotated[int | None, typer.Option(help="Draw the input from this seed. Default: a new one.")] = None,
+) -> None:
+    """Measure commands, HTTP routes and Python functions at two sizes, each beside its baseline."""
+    run_breadth(context.obj, only or [], size, rounds, random.randrange(10_000) if seed is None else seed)
 
 
 @app.command("drills")

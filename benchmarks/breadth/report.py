@@ -1,0 +1,71 @@
+"""The cells of the table, and whether a case meets its goals."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from benchmarks.breadth.cases import MAX_GROWTH, MAX_STREAMING_GROWTH, Case
+from benchmarks.breadth.costs import Cost
+
+_TICK_S = 0.01
+"""Linux gives a server's CPU time in these steps, so a short request may show none."""
+
+
+class Sizes(NamedTuple):
+    """The costs of a program at a size, and at ten times that."""
+
+    small: Cost
+    large: Cost
+
+    @property
+    def added_s(self) -> float:
+        """The CPU time of the further events, in which the program's start has no part."""
+        return self.large.cpu_s - self.small.cpu_s
+
+
+def heads(seed: int, size: int) -> list[str]:
+    """Return the heads of the columns."""
+    sizes = [f"{unit}, {events:,}" for events in (size, 10 * size) for unit in ("CPU s", "MB")]
+    return [f"interface (seed {seed})", *sizes, "growth", "baseline", "ratio", "without start", "goal"]
+
+
+def cells(case: Case, size: int, own: Sizes, of_baseline: Sizes | None) -> list[str]:
+    """Return the row of a case. Ratios and goals are those of the larger size."""
+    small, large = own
+    growth = large.cpu_s / max(small.cpu_s, _TICK_S)
+    memory_growth = large.peak_mb / small.peak_mb
+    goals: dict[str, bool] = {}
+    beside = ""
+    ratio = ""
+    without_start = ""
+
+    if case.baseline and of_baseline:
+        baseline = of_baseline.large
+        beside = f"{case.baseline.title}: {baseline.cpu_s:.2f} s"
+        ratio = f"{large.cpu_s / baseline.cpu_s:.2f}"
+        if min(own.added_s, of_baseline.added_s) > _TICK_S:
+            without_start = f"{own.added_s / of_baseline.added_s:.2f}"
+        if case.max_ratio:
+            goals[f"{case.max_ratio:g} ×"] = large.cpu_s <= case.max_ratio * baseline.cpu_s
+        if case.max_ratio and case.also_in_memory:
+            beside += f", {baseline.peak_mb:,.0f} MB"
+            ratio += f"; MB {large.peak_mb / baseline.peak_mb:.2f}"
+            goals[f"MB {case.max_ratio:g} ×"] = large.peak_mb <= case.max_ratio * baseline.peak_mb
+
+    if case.max_record_ms:
+        # The larger test case has a tenth of ten times the size.
+        record_ms = large.cpu_s * 1000 / size
+        ratio = f"{record_ms:.3f} ms a record"
+        without_start = f"{own.added_s * 1000 / (0.9 * size):.3f} ms"
+        goals[f"{case.max_record_ms:g} ms"] = record_ms <= case.max_record_ms
+
+    # The limit that all cases share is named only if it is missed.
+    if case.max_growth != MAX_GROWTH or growth > MAX_GROWTH:
+        goals[f"growth {case.max_growth:g}"] = growth <= case.max_growth
+    if case.streams:
+        goals[f"MB growth {MAX_STREAMING_GROWTH:g}"] = memory_growth <= MAX_STREAMING_GROWTH
+
+    verdicts = [f"{goal}: {'met' if is_met else '**missed**'}" for goal, is_met in goals.items()]
+    figures = [text for cost in (small, large) for text in (f"{cost.cpu_s:.2f}", f"{cost.peak_mb:,.0f}")]
+    growths = f"{growth:.1f}; MB {memory_growth:.1f}"
+    return [case.program.title, *figures, growths, beside, ratio, without_start, "; ".join(verdicts)]

@@ -1,0 +1,103 @@
+"""The input, the checks, the costs and the verdicts of the benchmark ``breadth``."""
+
+from __future__ import annotations
+
+import json
+import sys
+from pathlib import Path
+
+import pytest
+
+from benchmarks.breadth import checks, report
+from benchmarks.breadth.cases import CASES, Case, Program
+from benchmarks.breadth.costs import Cost, measure
+from benchmarks.breadth.log import draw_shape, write_log
+from benchmarks.breadth.run import run
+from benchmarks.breadth.workload import Workload
+from benchmarks.pages import with_tables
+from benchmarks.session import Session
+from surecount import testing
+from surecount.errors import SurecountError
+
+
+def counted(seed: int, folder: Path) -> tuple[Workload, list[checks.Row]]:
+    work = Workload(draw_shape(seed), 300, folder / "work", lambda: pytest.fail("it needs no stack"))
+    records = [testing.Record(line) for line in checks.json_lines(work.jsonl)]
+    return work, [*checks.flat(testing.run(work.offline, records).results)]
+
+
+def test_a_seed_repeats_its_log_and_others_have_other_fields(tmp_path: Path) -> None:
+    logs = []
+    for seed in (1, 1, 2):
+        write_log(draw_shape(seed), 50, tmp_path / "log")
+        logs.append((tmp_path / "log").read_text(encoding="utf-8").splitlines())
+    assert logs[0] == logs[1]
+    assert json.loads(logs[0][0]).keys() != json.loads(logs[2][0]).keys()
+
+
+@pytest.mark.parametrize("seed", range(6))
+def test_the_right_answers_are_those_of_the_engine(seed: int, tmp_path: Path) -> None:
+    work, rows = counted(seed, tmp_path)
+    checks.customer_days(work, rows)
+    assert sum(row["count"] for row in rows) == 300
+
+
+def test_a_missing_doubled_or_changed_row_is_found(tmp_path: Path) -> None:
+    work, [first, *others] = counted(1, tmp_path)
+    changed = [[{**first, column: 0}] for column in ("count", work.shape.units, work.shape.price)]
+    for wrong in ([], [first, first], *changed):
+        with pytest.raises(SurecountError, match="instead of"):
+            checks.customer_days(work, [*wrong, *others])
+
+
+def test_the_peak_memory_is_the_commands_own(tmp_path: Path) -> None:
+    def peak_mb(code: str) -> float:
+        return measure([sys.executable, "-S", "-c", code], tmp_path, tmp_path / "output").peak_mb
+
+    assert peak_mb("pass") < 30
+    assert 100 < peak_mb("b'x' * 100_000_000") < 130
+    with pytest.raises(SurecountError, match="ZeroDivisionError"):
+        peak_mb("1 / 0")
+
+
+@pytest.mark.parametrize(
+    ("name", "large", "goals"),
+    [
+        ("void", Cost(8, 200), "2 ×: met; MB 2 ×: met"),
+        ("void", Cost(9, 201), "2 ×: **missed**; MB 2 ×: **missed**"),
+        ("query-csv", Cost(8, 101), "2 ×: met; MB growth 2: **missed**"),
+        ("http-pages", Cost(2, 50), "growth 1.5: **missed**"),
+        ("test", Cost(1, 50), "0.1 ms: met"),
+        ("test", Cost(1.1, 50), "0.1 ms: **missed**"),
+        ("audit", Cost(12, 500), ""),
+        ("audit", Cost(13, 500), "growth 12: **missed**"),
+    ],
+)
+def test_a_row_says_which_goals_are_met(name: str, large: Cost, goals: str) -> None:
+    own = report.Sizes(Cost(1, 50), large)
+    assert report.cells(CASES[name], 10_000, own, report.Sizes(Cost(2, 50), Cost(4, 100)))[-1] == goals
+
+
+def test_one_ratio_includes_the_start_and_one_does_not() -> None:
+    own = report.Sizes(Cost(3, 50), Cost(12, 50))
+    of_baseline = report.Sizes(Cost(1, 10), Cost(10, 10))
+    assert report.cells(CASES["send-jsonl"], 1_000, own, of_baseline)[-3:-1] == ["1.20", "1.00"]
+
+
+def test_the_table_has_medians_and_a_wrong_answer_fails_at_the_end(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    factors = {10: [1, 9, 2], 100: [3, 1, 8]}
+
+    def right(work: Workload) -> Cost:
+        return Cost(work.events * factors[work.events].pop(), 50)
+
+    def wrong(_: Workload) -> Cost:
+        raise SurecountError("a wrong answer")
+
+    monkeypatch.setitem(CASES, "wrong", Case(Program("wrong", wrong)))
+    monkeypatch.setitem(CASES, "right", Case(Program("right", right)))
+    with pytest.raises(SurecountError, match=r"failed: wrong\n"):
+        run(Session(), ["wrong", "right"], size=10, rounds=3, seed=1)
+    page = with_tables("<!-- bench breadth -->\n<!-- end -->", "breadth", capsys.readouterr().out, "here")
+    assert "--- |\n| right | 20.00 | 50 | 300.00 | 50 | 15.0; MB 1.0 |" in page
