@@ -14,6 +14,7 @@ from benchmarks.breadth import checks
 from benchmarks.breadth.costs import Cost, Server, serving
 from benchmarks.breadth.log import BEGIN, END, Days
 from benchmarks.breadth.workload import AGGREGATE, PERIOD, Workload
+from surecount._util.waiting import wait_until
 from surecount.cluster.kafka import topics
 from surecount.model import config
 
@@ -21,6 +22,7 @@ PAGES = 50
 KEYS = 100
 _PAGE_ROWS = 300
 _REQUEST_LINES = 1_000
+_SEND_S = 600
 _ROWS = f"/v1/{AGGREGATE}"
 
 
@@ -89,15 +91,22 @@ def explain(work: Workload) -> Cost:
 
 
 def spool(work: Workload) -> Cost:
-    """Post the log in batches. The cost ends with the last answer; the spool sends the rest before it exits."""
+    """Post the log in batches. The cost ends when the spool has sent all of it to Kafka."""
     file = work.unused_pipeline()
-    topics.ensure_source(config.load(file), 1)
+    pipeline = config.load(file)
+    topics.ensure_source(pipeline, 1)
     folder = work.folder / file.stem
+
+    def is_sent() -> bool:
+        [(_, end)] = topics.offsets(pipeline.kafka, [pipeline.name]).values()
+        return end >= work.answers.lines
+
     with serving(["spool", "run", file, "--dir", folder], work.folder) as server, work.jsonl.open("rb") as lines:
         server.session.headers["Content-Type"] = "application/x-ndjson"
         server.begin()
         for batch in batched(lines, _REQUEST_LINES, strict=False):
             server.ask("/events", body=b"".join(batch))
+        wait_until(is_sent, _SEND_S, "the spool", 0.25)
         cost = server.cost()
     checks.topic(work, file.stem)
     shutil.rmtree(folder)
