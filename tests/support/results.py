@@ -24,6 +24,7 @@ from surecount._util.waiting import wait_until
 from surecount.answers.view.contents import read_contents
 from surecount.answers.view.database import Database
 from surecount.answers.view.fill import Session, shapes
+from surecount.answers.view.shown import shown_rows
 from surecount.answers.view.store import Store
 from surecount.answers.view.stores import members
 from surecount.audit.proofs.view.tables import TableAudit
@@ -184,7 +185,7 @@ def held(pipeline: Pipeline, setting: config.Store) -> Totals:
         with store._database.begin(store._connection, 600):
             # In parts: PostgreSQL ends a transaction whose client is silent while it converts millions of rows.
             rows = store._connection.execution_options(yield_per=10_000).execute(
-                select(*store.tables.windows(entry).c[names])
+                select(*shown_rows(store.tables.windows(entry)).c[names])
             )
             return {(row[0], row[1]): tuple(row[2:]) for row in rows}  # type: ignore[misc]
     finally:
