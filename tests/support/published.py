@@ -43,4 +43,14 @@ def differences(table, answered):
     def texts(rows):
         return {json.dumps({name: row.get(name) for name in sorted(names or row)}) for row in rows}
 
-    return sorted(texts(table) - texts(expected)), sorted(texts(expected) - texts(table))
+    found = texts(map(_as_answered, table))
+    return sorted(found - texts(expected)), sorted(texts(expected) - found)
+
+
+def _as_answered(row):
+    """An answer is partial if one of its measures is, and has no terms for an average over no values."""
+    row = row | {"partial": any(value for name, value in row.items() if name.partition("_")[0] == "partial")}
+    for field in [name.removeprefix("avg_count_") for name in row if name.startswith("avg_count_")]:
+        if row[f"avg_count_{field}"] == 0 == row[f"avg_sum_{field}"]:
+            row |= {f"avg_count_{field}": None, f"avg_sum_{field}": None}
+    return row
