@@ -181,7 +181,7 @@ class Store:
                 layout.drop(connection, self.tables)
 
     def _lock_writing(self, tables: Tables, *, is_shared: bool = True) -> None:
-        """Take the lock by which writers wait for a switch, while readers go on. A writer takes it before any other."""
+        """Take the lock by which writers wait for a switch. Readers continue. A writer takes it before any other."""
         if (schema := tables.namespace.schema) is not None:
             lock = func.pg_advisory_xact_lock_shared if is_shared else func.pg_advisory_xact_lock
             self._connection.execute(select(lock(func.hashtext(schema), literal_column("1"))))

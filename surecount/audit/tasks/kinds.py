@@ -277,7 +277,7 @@ def cost_of_judging(records: int, earlier_records: int) -> int:
 
 @contextmanager
 def _noting(lost: list[LostFileError]) -> Iterator[None]:
-    """Go on after a lost file. So one round of tasks finds all that has to be made again."""
+    """Continue after a lost file. So one round of tasks finds all that has to be made again."""
     try:
         yield
     except LostFileError as error:

@@ -44,7 +44,7 @@ class TextLines:
         return bool(self._whole)
 
     def _split(self, text: str) -> None:
-        # The last line may go on, even after a CR.
+        # The last line may continue, even after a CR.
         self._whole.extend(io.StringIO(text, newline=""))
         self._begun = self._whole.pop() if self._whole else ""
 

@@ -126,7 +126,7 @@ class Meter:
         return days_of(self.store.pieces({RAW: (begin, len(self.rows))}, [RAW]))
 
     def judge(self, begin=0):
-        """Judge the days from an offset on anew, as a new command. Returns what their verdicts say."""
+        """Judge the days from an offset on again, as a new command. Returns what their verdicts say."""
         self.done.clear()
         self.store = opened(self.store.manifest.folder)
         self.store.days.discard_all()
