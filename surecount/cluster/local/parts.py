@@ -6,15 +6,17 @@ pipe closes, for whatever reason, the shell kills the group: the part, and the p
 
 from __future__ import annotations
 
+import signal
 import subprocess
 import threading
 from collections.abc import Callable, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor, as_completed
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial
 from typing import IO
 
 from surecount._util import clock
+from surecount._util.stop import Stop
 
 GRACE_S = 25.0
 """The time between SIGTERM and SIGKILL. A view ends within 20 s, and Kubernetes waits 30 s."""
@@ -42,17 +44,24 @@ def keep_running(
     ``beside`` run in threads, until the event that they get is set. If one of them raises, all ends.
     """
     stopping = threading.Event()
+    signalled = Stop()
 
-    with ThreadPoolExecutor(len(commands) + len(beside), "part") as pool:
+    # An interrupt at the start of a thread can leave a lock held, and a wait without an end can miss its signal.
+    with signalled.deferred(), ThreadPoolExecutor(len(commands) + len(beside), "part") as pool:
         try:
             parts = [
                 pool.submit(_restart, command, environment, partial(on_line, name), stopping)
                 for name, command in commands.items()
             ]
             parts += [pool.submit(function, stopping) for function in beside]
-            next(as_completed(parts)).result()
+            while not (ended := [part for part in parts if part.done()]) and not signalled():
+                clock.sleep(_POLL_S)
         finally:
             stopping.set()
+    if signalled.number is not None:
+        signal.raise_signal(signalled.number)
+    for part in ended:
+        part.result()
 
 
 def _restart(

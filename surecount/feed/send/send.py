@@ -14,6 +14,7 @@ from pathlib import Path
 from pydantic import TypeAdapter, ValidationError
 
 from surecount._util import clock, private
+from surecount._util.stop import Stop
 from surecount._util.wording import plural
 from surecount.cluster.kafka import topics
 from surecount.cluster.kafka.positioned_producer import (
@@ -36,7 +37,6 @@ from surecount.feed.send.lines import Chunk, Converted, Input, Position, chunks,
 from surecount.feed.send.reading import Reading
 from surecount.feed.send.sent_files import SentFile, SentFiles
 from surecount.feed.send.sources import OnStep, Source, checked, no_step
-from surecount.feed.send.stop import Stop
 from surecount.model.config import Kafka, Pathway, Pipeline, format_duration
 from surecount.model.config.names import FieldPath
 

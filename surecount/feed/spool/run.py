@@ -25,6 +25,9 @@ from surecount.feed.spool.position import Known
 from surecount.model.config import Pipeline
 from surecount.model.config.units import format_size
 
+_SIGNAL_S = 1.0
+"""Python may handle a signal only when the main thread wakes."""
+
 
 @dataclass(frozen=True)
 class Options:
@@ -110,7 +113,8 @@ class Spool:
 
     def wait(self) -> None:
         """Wait for the end of standard input, if nothing else is read. Raises SurecountError if the disk fails."""
-        self._ended.wait()
+        while not self._ended.wait(_SIGNAL_S):
+            pass
         if self._failure is not None:
             raise self._failure
 

@@ -34,6 +34,17 @@ signal.signal(signal.SIGTERM, signal.default_int_handler)
 parts.GRACE_S = 0.2
 parts.keep_running({"part": sys.argv[1:]}, os.environ, lambda *words: print(*words, flush=True))
 """
+# The main thread is not woken by a signal that another thread gets, nor by one that comes just before it waits.
+UNWOKEN = """
+import os, signal, threading, time
+from surecount.cluster.local import parts
+signal.signal(signal.SIGTERM, signal.default_int_handler)
+def terminate(stopping):
+    time.sleep(0.5)
+    signal.pthread_kill(threading.get_ident(), signal.SIGTERM)
+    stopping.wait()
+parts.keep_running({"part": ["sleep", "600"]}, os.environ, print, [terminate])
+"""
 STUBBORN = ["/bin/sh", "-c", "trap '' TERM HUP; sleep 600 & echo child $!; wait"]
 
 
@@ -70,6 +81,11 @@ def shop(folder, more=""):
 
 def test_pauses_double_up_to_a_minute_and_a_long_run_resets_them():
     assert [*accumulate([3] * 8 + [3_600, 3], next_pause_s, initial=0)] == [0, 1, 2, 4, 8, 16, 32, 60, 60, 1, 2]
+
+
+def test_a_signal_that_does_not_wake_the_supervisor_ends_it(tmp_path):
+    with started(tmp_path, sys.executable, "-c", UNWOKEN) as (supervisor, _):
+        assert supervisor.wait(60) == -signal.SIGINT  # how Python ends after KeyboardInterrupt
 
 
 @pytest.mark.parametrize("ending", [signal.SIGTERM, signal.SIGKILL])
@@ -131,6 +147,10 @@ def test_a_terminal_gets_a_link_with_the_token(tmp_path, command):
             link = next(line for line in shown if "log in at" in line)
         finally:
             server.terminate()
+            try:
+                assert server.wait(60) == 143
+            finally:
+                server.kill()
     assert re.search(r"http://127.0.0.1:\d+/#token=(\S+)", link)[1] == (tmp_path / "shop.token").read_text().strip()
 
 

@@ -1,4 +1,4 @@
-"""End sending between two transactions when a signal arrives."""
+"""Note a signal, so that work can end at a safe point."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from typing import Any
 
 
 class Stop:
-    """Defer the first Ctrl-C or SIGTERM until the current transaction has ended, but not the second one."""
+    """Defer the first Ctrl-C or SIGTERM until the caller asks for it, but not the second one."""
 
     def __init__(self) -> None:
         self.number: int | None = None
