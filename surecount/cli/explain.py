@@ -30,6 +30,7 @@ _LISTED = 100
 _ENCODED_AT_ONCE = 200
 _NAMED_DIFFERENCES = 20
 _LONGEST_DETAIL = 120
+_COMPACT = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"))
 _Answer = Mapping[str, Any]
 
 
@@ -192,4 +193,4 @@ def _figures(totals: _Answer) -> Iterator[str]:
 
 
 def _text(value: Any) -> str:
-    return value if isinstance(value, str) else json.dumps(value, ensure_ascii=False, separators=(",", ":"))
+    return value if isinstance(value, str) else _COMPACT.encode(value)

@@ -5,27 +5,31 @@ from __future__ import annotations
 import sys
 from collections.abc import Iterable, Iterator, Sequence
 from decimal import Decimal
-from itertools import chain, zip_longest
+from itertools import batched, zip_longest
 
 from rich.cells import cell_len, chop_cells
 
 from surecount._util.foreign_text import visible
-from surecount._util.spreadsheet import Cell, csv_line, plain
+from surecount._util.spreadsheet import Cell, csv_cells, csv_line, plain
 from surecount.cli.console import out
 
 Rows = Iterable[Sequence[Cell]]
 
+_ROWS_AT_ONCE = 1_000
 _GAP = "  "
 _NARROWEST = 24
 """Texts are folded down to this width, which a time with milliseconds has."""
 
 
 def print_csv(heads: Sequence[str], rows: Rows, *, verbatim: bool = False) -> None:
-    """Print CSV on standard output, row by row. On a terminal, control characters are escaped."""
-    is_terminal = sys.stdout.isatty()
-    for row in chain([heads], rows):
-        cells = (visible(cell) if is_terminal and isinstance(cell, str) else cell for cell in row)
-        sys.stdout.write(csv_line(cells, verbatim=verbatim))
+    """Print CSV on standard output, as the rows come. On a terminal, control characters are escaped."""
+    if sys.stdout.isatty():
+        heads = [*map(visible, heads)]
+        rows = ([visible(cell) if isinstance(cell, str) else cell for cell in row] for row in rows)
+    sys.stdout.write(csv_line(heads, verbatim=verbatim))
+    for some in batched(rows, _ROWS_AT_ONCE, strict=False):
+        columns = [csv_cells(column, verbatim=verbatim) for column in zip(*some, strict=True)]
+        sys.stdout.writelines(",".join(cells) + "\n" for cells in zip(*columns, strict=True))
 
 
 def print_table(texts: Sequence[str], numbers: Sequence[str], rows: Rows) -> None:

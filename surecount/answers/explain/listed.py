@@ -47,10 +47,11 @@ class Listed:
         return (_record(record, event, read_value(record)) for record, event in self._rows())
 
     def names(self) -> tuple[list[str], list[str]]:
-        """The names in the members ``key`` and ``fields`` of all objects, in the order in which they first appear."""
+        """The names in the members ``key`` and ``fields`` of all objects, also beyond the limit, the oldest first."""
         keys: dict[str, object] = {}
         fields: dict[str, object] = {}
-        for _, event in self._rows():
+        events = (event for record in self._records for event in self._events(record))
+        for event in sorted(events, key=lambda event: event.time_bounds):
             for field in event.plan.keys:
                 keys[field.name] = None
             fields |= event.values
