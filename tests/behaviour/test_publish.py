@@ -163,7 +163,8 @@ def test_keep_deletes_nothing_there_not_even_of_a_backlog(simulate):
         owner.command("view", "--once")
         assert owner.amounts() == {day: day for day in range(1, 9)}
         assert len(owner.ask("query", "daily", "--key", "customer=ada")["rows"]) < 4
-        owner.command("audit", "--view")
+        expired = len(owner.table()) - len(owner.ask("query", "daily")["rows"])
+        assert any(f"not compared: {expired} rows of {TOPIC}" in note for note in owner.ask("audit", "--view")["notes"])
         owner.command("view", "--rebuild")
 
 

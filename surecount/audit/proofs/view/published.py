@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 import sqlite3
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass
@@ -12,6 +13,7 @@ from decimal import Decimal
 from typing import Any, NamedTuple
 
 from surecount._util import clock
+from surecount._util.wording import plural
 from surecount.audit.books.differences import Difference
 from surecount.audit.measures.extremes import ORDERED
 from surecount.audit.proofs.view.row_keys import stored_key
@@ -57,25 +59,44 @@ class _Finding(NamedTuple):
     difference: Difference
 
 
-def published_differences(kafka: Kafka, read: Callable[[], Iterable[PublishedTables]]) -> list[Difference]:
-    """The lasting differences of all topics. Each call of ``read`` sees the tables at that moment."""
-    lasting = _findings(kafka, read)
+class Published(NamedTuple):
+    """The lasting differences of all topics, and each topic's number of rows whose windows the tables lack."""
+
+    differences: list[Difference]
+    uncompared: Counter[str]
+
+    def notes(self) -> tuple[str, ...]:
+        """Say what was not compared."""
+        why = "`keep` has deleted their windows in the view, or it lacks records of them"
+        return tuple(
+            f"not compared: {plural(rows, 'rows')} of {topic}; {why}" for topic, rows in self.uncompared.items()
+        )
+
+
+def compare_published(kafka: Kafka, read: Callable[[], Iterable[PublishedTables]]) -> Published:
+    """Compare all topics. Each call of ``read`` sees the tables at that moment."""
+    lasting, uncompared = _findings(kafka, read)
     for pause_s in _PAUSES_S:
         if not lasting:
             break
         clock.sleep(pause_s)
-        lasting = {at: difference for at, difference in _findings(kafka, read).items() if at in lasting}
-    return [*lasting.values()]
+        again, uncompared = _findings(kafka, read)
+        lasting = {at: difference for at, difference in again.items() if at in lasting}
+    return Published([*lasting.values()], +uncompared)
 
 
-def _findings(kafka: Kafka, read: Callable[[], Iterable[PublishedTables]]) -> dict[object, Difference]:
+def _findings(
+    kafka: Kafka, read: Callable[[], Iterable[PublishedTables]]
+) -> tuple[dict[object, Difference], Counter[str]]:
     findings: dict[object, Difference] = {}
+    uncompared: Counter[str] = Counter()
     for tables in read():
         with closing(sqlite3.connect("")) as scratch:  # a temporary file
             comparison = _Comparison(tables, scratch)
             for finding in (*comparison.read_topic(kafka), *comparison.compare()):
                 findings[tables.topic, finding.identity, finding.position] = finding.difference
-    return findings
+            uncompared[tables.topic] = comparison.uncompared
+    return findings, uncompared
 
 
 class _Comparison:
@@ -83,6 +104,7 @@ class _Comparison:
 
     def __init__(self, tables: PublishedTables, scratch: sqlite3.Connection) -> None:
         self._tables, self._scratch = tables, scratch
+        self.uncompared = 0
         scratch.execute("CREATE TABLE records (identity PRIMARY KEY, position, version, value) WITHOUT ROWID")
         scratch.execute("CREATE TABLE open_rows (identity PRIMARY KEY) WITHOUT ROWID")
 
@@ -122,6 +144,8 @@ class _Comparison:
         for identity, position in scratch.execute("SELECT identity, position FROM records WHERE value IS NOT NULL"):
             if tables.has_window(*json.loads(identity)[1:]):
                 yield self._finding(identity, position, "has a row that the view lacks")
+            else:
+                self.uncompared += 1
 
     def _is_open(self, identity: str) -> bool:
         return bool(self._scratch.execute("SELECT 1 FROM open_rows WHERE identity = ?", (identity,)).fetchone())
@@ -130,6 +154,7 @@ class _Comparison:
         taken = self._scratch.execute("DELETE FROM records WHERE identity = ? RETURNING position, value", (identity,))
         position, value = taken.fetchone() or (None, None)
         if not self._tables.has_window(row[_START], row[_END]):
+            self.uncompared += value is not None
             return
         if value is None:
             yield self._finding(identity, position, f"lacks a row with count {row['count']}")

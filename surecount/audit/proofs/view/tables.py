@@ -28,7 +28,7 @@ from surecount.audit.proofs.view.books import (
 )
 from surecount.audit.proofs.view.digests import Numbers, RowKey
 from surecount.audit.proofs.view.merged_rows import MergedRows
-from surecount.audit.proofs.view.published import PublishedTables, published_differences
+from surecount.audit.proofs.view.published import PublishedTables, compare_published
 from surecount.audit.proofs.view.row_keys import ALL_KEYS, CORRECTIONS, ID, WINDOWS, rows_of
 from surecount.audit.records.times import stored_time
 from surecount.cluster.kafka import topics
@@ -145,12 +145,15 @@ class TableAudit:
             unlike = [_difference(contents.store, *one) for one in islice(differing, most_named())]
             more = sum(1 for _ in differing)
         others = [*(_missing(one) for one in contents.missing if not one.is_before_start), *self._check_books(reading)]
-        others += published_differences(self._pipeline.kafka, contents.published)
+        published = compare_published(self._pipeline.kafka, contents.published)
+        others += published.differences
+        notes = published.notes() if self._scope is None else ()
         count = len(others) + len(unlike) + more
         books = ViewBooks(contents.store, contents.database, rows.compared, reading.since, count, rows.uncompared)
         return Report(
             pipeline=self._pipeline.name, books=(), differences=(*unlike, *others[: most_named()]),
-            difference_count=count, rejected_by_reason={}, notes=(), seconds=clock.monotonic() - began, views=(books,),
+            difference_count=count, rejected_by_reason={}, notes=notes, seconds=clock.monotonic() - began,
+            views=(books,),
         )  # fmt: skip
 
     def _read(self, opened: Open, rows: MergedRows) -> _Reading:
