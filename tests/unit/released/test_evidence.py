@@ -16,7 +16,7 @@ import pytest
 from surecount.audit.dedup.events import id_digests
 from surecount.audit.proofs.copies.raw_ids import RawIds
 from surecount.audit.subtotals.day_files import DayFiles
-from surecount.audit.tasks import planner
+from surecount.audit.tasks import judging, planner
 from surecount.cluster.flink.run_ledger import LEDGER, Ledger
 from surecount.cluster.flink.storage import Folder
 from surecount.history.evidence.input import compaction, noted
@@ -99,6 +99,23 @@ def test_an_audit_uses_the_totals_and_verdicts_of_days(inherit: Inherit, monkeyp
     assert opened == kept
     assert report["balanced"]
     assert {(books["records_in"], books["duplicates"]) for books in report["books"]} == {(8, 1)}
+
+
+def test_the_ids_of_stored_subtotals_are_sorted_and_judged(inherit: Inherit, monkeypatch: pytest.MonkeyPatch) -> None:
+    """As in a large day, whose verdict the release has not reached."""
+    owner = inherit("application")
+    stored = {file: file.read_bytes() for file in store_of(owner).glob("*.zip")}
+    shutil.rmtree(store_of(owner) / "days")
+    monkeypatch.setattr(planner, "LEAST_OFFSETS", 1)
+    monkeypatch.setattr(judging, "UNSORTED_PARTS", 0)
+
+    report = owner.ask("audit")
+
+    assert report["balanced"]
+    assert {(books["records_in"], books["duplicates"]) for books in report["books"]} == {(8, 1)}
+    assert report["subtotals"] == {"stored": 8, "read": 0}
+    assert [*store_of(owner).glob("sorted-ids/*.head")]
+    assert {file: file.read_bytes() for file in stored} == stored
 
 
 def test_a_landmark_is_found_in_kafka_until_its_record_is_lost(inherit: Inherit) -> None:
