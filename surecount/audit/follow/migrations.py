@@ -105,7 +105,7 @@ def _opened(file: Path) -> Iterator[tuple[Head, sqlite3.Connection]]:
     """The head of a file, and a transaction that reads the rest at the same moment."""
     uri = f"{file.absolute().as_uri()}?mode=rw"  # a reader may have to roll back
     try:
-        with closing(sqlite3.connect(uri, _BUSY_S, uri=True)) as database:
+        with closing(sqlite3.connect(uri, timeout=_BUSY_S, uri=True)) as database:
             database.execute("BEGIN")
             row = database.execute("SELECT content FROM head").fetchone()
             head = json.loads(row[0]) if row else {}
