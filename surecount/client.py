@@ -628,7 +628,7 @@ class Client:
     @property
     def _pipeline(self) -> config.Pipeline:
         """The pipeline as the generation that its file describes now. Any deploy may switch to another."""
-        from surecount.history.generations import with_newest
+        from surecount.history.journal.newest import with_newest
 
         return with_newest(self._opened)
 

@@ -10,6 +10,7 @@ names and summaries in :data:`COMMANDS`.
 from __future__ import annotations
 
 import gc
+import os
 from functools import cache
 from importlib import import_module
 from types import ModuleType
@@ -151,6 +152,8 @@ app = typer.Typer(
 
 def main() -> None:
     """Run the command line; print errors on standard error, without a traceback."""
+    # Else each thread of numpy's BLAS spins for a while after the import, although it gets no work from us.
+    os.environ.setdefault("OPENBLAS_THREAD_TIMEOUT", "4")
     with steps.running():
         run(app)
 

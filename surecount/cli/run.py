@@ -33,7 +33,7 @@ from surecount.cluster.kafka.line_records import BLANK, key_of, value_of
 from surecount.engine.decoding.samples import Sample
 from surecount.errors import SurecountError
 from surecount.feed.encoders.encoder import Encoder, encoder_of
-from surecount.feed.encoders.values import MisfitError
+from surecount.feed.encoders.parsing import MisfitError
 from surecount.feed.send.encoding import check_fit
 from surecount.feed.send.forms import Expected, Form
 from surecount.feed.send.lines import opened

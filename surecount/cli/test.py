@@ -6,6 +6,7 @@ import base64
 import json
 import re
 from collections.abc import Callable, Iterator
+from contextlib import nullcontext
 from dataclasses import dataclass
 from difflib import unified_diff
 from pathlib import Path
@@ -15,6 +16,8 @@ import typer
 from rich.text import Text
 
 from surecount._util import text_files
+from surecount._util.garbage import rare_garbage_collection
+from surecount._util.without_pandas import without_pandas
 from surecount._util.wording import agreeing, plural
 from surecount.cli import schema_options as schemas
 from surecount.cli.console import AsJson, PipelineFile, out, print_json
@@ -22,7 +25,7 @@ from surecount.cluster.flink.code import check_decode
 from surecount.engine.fields import times
 from surecount.engine.fields.reasons import RejectedError
 from surecount.errors import SurecountError
-from surecount.feed.encoders.values import MisfitError
+from surecount.feed.encoders.parsing import MisfitError
 from surecount.model import config
 from surecount.model.config import Pipeline
 from surecount.model.config.topic_patterns import matches
@@ -75,7 +78,8 @@ def test(
     files = sorted(where.glob(f"*/{RECORDS}"))
     if not files:
         raise SurecountError(f"{where} has no cases", f"a case is a subfolder with {RECORDS}")
-    cases = [_run(loaded, file, written, update=update) for file in files]
+    with nullcontext() if loaded.source.functions else without_pandas(), rare_garbage_collection():
+        cases = [_run(loaded, file, written, update=update) for file in files]
     differ = [case for case in cases if case.diff]
     if as_json:
         print_json([{"case": case.name, "passed": not case.diff, "diff": case.diff} for case in cases])
@@ -195,6 +199,8 @@ def _lines(file: Path) -> list[str]:
 
 
 def _parse(line: str, pipeline: Pipeline) -> Record | Watermark:
+    if "$" not in line and "\\u0024" not in line:
+        return Record(line)
     try:
         parsed: Any = json.loads(line)
     except (ValueError, RecursionError):

@@ -99,10 +99,10 @@ class Part:
         """Create the replay topic for a user's job. Raises SurecountError."""
         if not self.is_submitted:
             from surecount.cluster.kafka import topics
-            from surecount.history import defaults
+            from surecount.history import modes
 
-            if defaults.is_inline_by_default(self.pipeline) and defaults.has_ingest_topics(self.pipeline):
-                raise defaults.lacks_ingest(self.pipeline)
+            if modes.is_inline_by_default(self.pipeline) and modes.has_ingest_topics(self.pipeline):
+                raise modes.lacks_ingest(self.pipeline)
             topics.ensure_outputs(self.pipeline)
 
     def prepare_sinks(self) -> None:

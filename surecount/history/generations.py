@@ -24,19 +24,6 @@ from surecount.model.config.stored import as_generation, pipeline_of, with_rest_
 _LOOK_EVERY_S = 10.0
 
 
-def with_newest(pipeline: Pipeline) -> Pipeline:
-    """The pipeline as the journal's newest generation, unless its file states one.
-
-    If the journal cannot be read now, it stays the first. A command that writes then refuses a replaced generation.
-    """
-    if pipeline.is_stated("generation"):
-        return pipeline
-    with suppress(SurecountError):
-        if pipeline.journal_topics.journal in Admin(pipeline.kafka).names_if_answering():
-            return pipeline.with_generation(read_journal(pipeline, if_allowed=True).current)
-    return pipeline
-
-
 def current(
     pipeline: Pipeline, flink: Flink | None = None, on_note: Callable[[str], object] = lambda _: None
 ) -> Pipeline:

@@ -5,15 +5,18 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
 
 from surecount.cluster.flink import run_ledger
-from surecount.cluster.flink.rest import Failure
 from surecount.cluster.kafka.alignment import Run
 from surecount.cluster.kafka.partition import TopicPartition
 from surecount.cluster.kafka.reader import offset_of
 from surecount.history.stores import Folder
 from surecount.model.config import Pipeline
 from surecount.model.spec import Window
+
+if TYPE_CHECKING:
+    from surecount.cluster.flink.rest import Failure  # it would bring requests into `run`
 
 
 @dataclass(frozen=True)

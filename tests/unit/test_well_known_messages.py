@@ -9,8 +9,8 @@ from google.protobuf import json_format, message_factory, struct_pb2, timestamp_
 from surecount.audit.records.schema_formats import shown_documents
 from surecount.engine.decoding.samples import Sample
 from surecount.feed.encoders.encoder import encoder_of
+from surecount.feed.encoders.parsing import MisfitError
 from surecount.feed.encoders.protobuf import Messages
-from surecount.feed.encoders.values import MisfitError
 from surecount.model.registry.schemas import Schema
 from surecount.operate.lifecycle.trial import rejects_of
 from tests.support.both_readers import read

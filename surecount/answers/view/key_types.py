@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
+from functools import cached_property
 from types import NoneType
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-from sqlalchemy import BigInteger, Boolean, LargeBinary, Text
-from sqlalchemy.types import TypeEngine
+if TYPE_CHECKING:
+    from sqlalchemy.types import TypeEngine
 
 POSTGRES = "postgresql"
 
@@ -20,7 +21,6 @@ class KeyType:
     """A type of key fields.
 
     - ``name``: its name in pipeline files; ``python``: the class of its values; ``json``: its name in JSON Schema.
-    - ``column``: its type in tables.
     - ``rank``: PostgreSQL's expression of a value ``{}`` that is never NULL, and is least for NULL.
     - ``read``: reads a value in a question, or raises ValueError or KeyError. ``example`` is such a text.
     """
@@ -28,23 +28,35 @@ class KeyType:
     name: str
     python: type
     json: str
-    column: TypeEngine[Any]
     rank: str
     read: Callable[[str], KeyValue]
     example: str
 
+    @cached_property
+    def column(self) -> TypeEngine[Any]:
+        """Its type in tables."""
+        from sqlalchemy import BigInteger, Boolean, LargeBinary, Text  # slow, and `run` has no database
 
-# The collation "C" compares bytes, which is faster, and the same in every database.
-_TEXT = Text().with_variant(Text(collation="C"), POSTGRES)
+        columns: dict[str, TypeEngine[Any]] = {
+            # The collation "C" compares bytes, which is faster, and the same in every database.
+            "string": Text().with_variant(Text(collation="C"), POSTGRES),
+            "int": BigInteger(),
+            "bool": Boolean(),
+            # SQLite's BLOB stores later values of any type as they are.
+            "any": LargeBinary().with_variant(Text(), POSTGRES),
+        }
+        return columns[self.name]
+
+
 _TEXT_RANK = "coalesce('.' || {}, '')"
 _BOOLEANS = {"true": True, "false": False}
 
 _TYPES = (
-    KeyType("string", str, "string", _TEXT, _TEXT_RANK, str, "ada"),
-    KeyType("int", int, "integer", BigInteger(), "coalesce(CAST({} AS numeric), -1e19)", int, "7"),
-    KeyType("bool", bool, "boolean", Boolean(), "coalesce(CAST({} AS integer), -1)", _BOOLEANS.__getitem__, "true"),
-    # A field that has only been null so far. SQLite's BLOB stores later values of any type as they are.
-    KeyType("any", NoneType, "null", LargeBinary().with_variant(Text(), POSTGRES), _TEXT_RANK, str, "ada"),
+    KeyType("string", str, "string", _TEXT_RANK, str, "ada"),
+    KeyType("int", int, "integer", "coalesce(CAST({} AS numeric), -1e19)", int, "7"),
+    KeyType("bool", bool, "boolean", "coalesce(CAST({} AS integer), -1)", _BOOLEANS.__getitem__, "true"),
+    # A field that has only been null so far.
+    KeyType("any", NoneType, "null", _TEXT_RANK, str, "ada"),
 )
 BY_NAME = {one.name: one for one in _TYPES}
 BY_CLASS = {one.python: one for one in _TYPES}

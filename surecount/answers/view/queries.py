@@ -13,11 +13,11 @@ from dataclasses import dataclass
 from decimal import Decimal
 
 from surecount._util.wording import plural
+from surecount.answers.view.entries import COUNT, LATE
 from surecount.answers.view.fitting import BadQueryError, check_bound, check_span
 from surecount.answers.view.key_types import BY_NAME, KeyValue
 from surecount.answers.view.records import EXACT, UnreadableError, is_cut, key_text, stored_key
 from surecount.answers.view.spans import UNITS
-from surecount.answers.view.tables import COUNT, LATE
 from surecount.errors import SurecountError
 from surecount.history.outputs.measures import KINDS
 from surecount.history.outputs.values import format_ms

@@ -13,7 +13,6 @@ from dataclasses import dataclass
 from typing import Any
 from urllib.parse import quote_plus, urlencode
 
-from surecount._util import http_client
 from surecount._util.foreign_text import visible
 from surecount._util.tls import client_context
 from surecount.cluster.kafka.security import for_librdkafka, password
@@ -80,6 +79,8 @@ def token_problem(kafka: Kafka) -> Problem | None:
 
 def _post(config: dict[str, str]) -> tuple[int, dict[str, Any]]:
     """The status and the JSON object of the answer."""
+    from surecount._util import http_client  # requests takes long to import, and few commands get here
+
     client = f"{config[f'{_OF_CLIENT}client.id']}:{config[f'{_OF_CLIENT}client.secret']}"
     headers = {"Authorization": f"Basic {b64encode(client.encode()).decode()}", "Accept": "application/json"}
     headers["Content-Type"] = "application/x-www-form-urlencoded"

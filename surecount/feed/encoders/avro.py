@@ -13,8 +13,9 @@ from uuid import UUID
 import fastavro
 
 from surecount.engine.decoding.encodings.avro_schema import CONNECT_TIMES
+from surecount.feed.encoders.parsing import MisfitError
 from surecount.feed.encoders.types import INT32, INT64, NO_DEFAULT, NS, Kind, Member, Parts, Type, declared
-from surecount.feed.encoders.values import Leaves, MisfitError, Nanoseconds, items_of, members_of, twos_complement
+from surecount.feed.encoders.values import Leaves, Nanoseconds, items_of, members_of, twos_complement
 from surecount.model.registry.schemas import InvalidSchemaError, Schema
 
 _PLAIN: dict[str, Kind] = {"null": "null", "boolean": "bool", "string": "string"}

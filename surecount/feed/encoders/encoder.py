@@ -7,18 +7,21 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from surecount.errors import SurecountError
 from surecount.feed.encoders import json_schema
-from surecount.feed.encoders.avro import AvroWriter
-from surecount.feed.encoders.protobuf import ProtobufWriter
+from surecount.feed.encoders.parsing import MisfitError, parsed
 from surecount.feed.encoders.types import Type
-from surecount.feed.encoders.values import Leaves, MisfitError, parsed
 from surecount.model import config
 from surecount.model.config import Pipeline
 from surecount.model.registry.client import Client
 from surecount.model.registry.schemas import PREFIX_BYTES, InvalidSchemaError, Schema
 from surecount.model.spec import Spec
+
+if TYPE_CHECKING:
+    from surecount.feed.encoders.avro import AvroWriter
+    from surecount.feed.encoders.protobuf import ProtobufWriter
 
 
 @dataclass(frozen=True)
@@ -46,11 +49,7 @@ class Encoder:
         self, spec: Spec, schema: Schema, name: str, message: str | None, get_id: Callable[[], int | None], fills: bool
     ) -> None:
         self.kind, self.name, self._get_id = schema.kind, name, get_id
-        self._writer: AvroWriter | ProtobufWriter | None = None
-        if schema.kind == "avro":
-            self._writer = AvroWriter(schema, Leaves(spec), fills=fills)
-        elif schema.kind == "protobuf":
-            self._writer = ProtobufWriter(schema, Leaves(spec), message, fills=fills)
+        self._writer = _writer_of(spec, schema, message, fills)
         self.type: Type = json_schema.type_of(schema) if self._writer is None else self._writer.type
 
     @cached_property
@@ -73,6 +72,18 @@ class Encoder:
     def __call__(self, text: bytes) -> bytes:
         """Return a value. Raises MisfitError."""
         return self.prefix + self.body(text)
+
+
+def _writer_of(spec: Spec, schema: Schema, message: str | None, fills: bool) -> AvroWriter | ProtobufWriter | None:
+    """Return the writer of a binary format; None for JSON Schema."""
+    # Their libraries take long to import, and most pipelines have no schemas.
+    from surecount.feed.encoders import avro, protobuf, values
+
+    if schema.kind == "avro":
+        return avro.AvroWriter(schema, values.Leaves(spec), fills=fills)
+    if schema.kind == "protobuf":
+        return protobuf.ProtobufWriter(schema, values.Leaves(spec), message, fills=fills)
+    return None
 
 
 def encoder_of(

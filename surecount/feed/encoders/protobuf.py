@@ -10,8 +10,9 @@ from google.protobuf.descriptor import FieldDescriptor as Field
 from google.protobuf.message import EncodeError
 
 from surecount.errors import SurecountError
+from surecount.feed.encoders.parsing import MisfitError
 from surecount.feed.encoders.types import INT32, INT64, NS, Member, Parts, Type
-from surecount.feed.encoders.values import Leaves, MisfitError, items_of, members_of, twos_complement, zigzag
+from surecount.feed.encoders.values import Leaves, items_of, members_of, twos_complement, zigzag
 from surecount.feed.encoders.well_known import COMPUTED, with_fields
 from surecount.model.registry import protoc
 from surecount.model.registry.schemas import InvalidSchemaError, Schema

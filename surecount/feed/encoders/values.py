@@ -16,7 +16,7 @@ from uuid import UUID
 from surecount._util.foreign_text import visible
 from surecount.engine.fields import time_texts
 from surecount.engine.fields.reasons import RejectedError
-from surecount.errors import SurecountError
+from surecount.feed.encoders.parsing import MisfitError
 from surecount.feed.encoders.types import NS, Parts, Type
 from surecount.model.spec import Spec
 
@@ -29,33 +29,8 @@ _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _YEARS_1_TO_9999 = range(-62_135_596_800 * NS["s"], 253_402_300_800 * NS["s"])
 
 
-class MisfitError(SurecountError):
-    """A record does not fit a schema."""
-
-    def __init__(self, path: Parts, problem: str) -> None:
-        place = visible(".".join(map(str, path))[:200]) or "the record"
-        super().__init__(f"{place} {problem}", "correct the record, or write with another schema")
-
-
 class Nanoseconds(int):
     """A time since 1970 whose unit is known."""
-
-
-def parsed(text: bytes) -> Any:
-    """Parse JSON without rounding. Raises MisfitError."""
-    try:
-        return _DECODER.decode(text.decode("utf-8-sig"))
-    except (ValueError, ArithmeticError, RecursionError) as error:
-        raise MisfitError((), f"is not JSON: {error}") from error
-
-
-def _object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
-    if len(members := dict(pairs)) < len(pairs):
-        raise MisfitError((), "has an object with one name twice")
-    return members
-
-
-_DECODER = json.JSONDecoder(parse_float=Decimal, object_pairs_hook=_object)
 
 
 def misfit(value: object, path: Parts, wanted: str) -> MisfitError:

@@ -5,8 +5,9 @@ from __future__ import annotations
 from datetime import datetime, timedelta
 from typing import Any
 
+from surecount.feed.encoders.parsing import MisfitError
 from surecount.feed.encoders.types import NS, Parts, Type
-from surecount.feed.encoders.values import Leaves, MisfitError, items_of, members_of, misfit
+from surecount.feed.encoders.values import Leaves, items_of, members_of, misfit
 
 COMPUTED = {
     "google.type.Money": {"amount": Type("decimal", scale=9)},

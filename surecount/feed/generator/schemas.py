@@ -10,8 +10,8 @@ import numpy as np
 from surecount.engine.fields import reasons
 from surecount.errors import SurecountError
 from surecount.feed.encoders.encoder import Encoder, encoder_of
+from surecount.feed.encoders.parsing import MisfitError
 from surecount.feed.encoders.types import Declared, Type, declared
-from surecount.feed.encoders.values import MisfitError
 from surecount.feed.generator import bad
 from surecount.feed.generator.field_types import Value, spot
 from surecount.feed.generator.layout import Layout

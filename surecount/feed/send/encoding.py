@@ -7,7 +7,7 @@ from pathlib import Path
 from surecount.cluster.kafka.line_records import BLANK
 from surecount.errors import SurecountError
 from surecount.feed.encoders.encoder import Encoder
-from surecount.feed.encoders.values import MisfitError
+from surecount.feed.encoders.parsing import MisfitError
 from surecount.feed.send.forms import Expected
 from surecount.feed.send.lines import opened
 from surecount.feed.send.reading import LONGEST, Reading

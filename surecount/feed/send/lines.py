@@ -24,7 +24,7 @@ from surecount._util.versions import version_of
 from surecount._util.wording import plural
 from surecount.cluster.kafka.line_records import BLANK, key_of, value_of
 from surecount.errors import SurecountError
-from surecount.feed.encoders.values import MisfitError
+from surecount.feed.encoders.parsing import MisfitError
 from surecount.feed.send.content import Content, records_of
 from surecount.feed.send.reading import LONGEST
 

@@ -20,7 +20,7 @@ from surecount.cluster.kafka import consumer_groups, topics
 from surecount.cluster.kafka.admin import Admin
 from surecount.cluster.kafka.settings import Topic
 from surecount.errors import SurecountError
-from surecount.history import defaults
+from surecount.history import modes
 from surecount.history.journal import topics as journal_topics
 from surecount.history.journal.reading import read_decided
 from surecount.model.config import Job, Pipeline
@@ -80,8 +80,8 @@ class Recovery:
         """
         if self.pipeline.name != self.backup.name:
             raise SurecountError(f"the backup is of {self.backup.name}, but the file describes {self.pipeline.name}")
-        if "ingest" in self.backup.jobs and defaults.is_inline_by_default(self.pipeline):
-            raise defaults.lacks_ingest(self.pipeline)
+        if "ingest" in self.backup.jobs and modes.is_inline_by_default(self.pipeline):
+            raise modes.lacks_ingest(self.pipeline)
         if missing := set(self.backup.jobs) ^ {job.short_name for job in self.pipeline.jobs}:
             raise SurecountError(f"the backup and the file do not have the same jobs: {', '.join(sorted(missing))}")
         self._check_empty()

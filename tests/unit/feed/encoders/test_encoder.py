@@ -17,7 +17,7 @@ import pytest
 from surecount.audit.records.schema_formats import shown_documents
 from surecount.errors import SurecountError
 from surecount.feed.encoders.encoder import Encoder, Writing, encoder_of, with_schema_file
-from surecount.feed.encoders.values import MisfitError
+from surecount.feed.encoders.parsing import MisfitError
 from surecount.feed.send.encoding import check_fit
 from surecount.feed.send.forms import Expected
 from surecount.feed.send.lines import Position, chunks
