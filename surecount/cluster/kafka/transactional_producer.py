@@ -71,10 +71,13 @@ class Record:
 
 @dataclass(frozen=True, slots=True)
 class Records:
-    """Many records of one topic, which cost much less than a :class:`Record` for each. ``keys`` may be empty."""
+    """Many records of one topic, which cost much less than a :class:`Record` for each. ``keys`` may be empty.
+
+    ``values`` are read again for each attempt, so they must not be an iterator.
+    """
 
     topic: str
-    values: Sequence[bytes]
+    values: Iterable[bytes]
     keys: Sequence[bytes | None] = ()
 
 

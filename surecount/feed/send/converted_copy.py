@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import io
 import os
 import shutil
 import tempfile
@@ -17,6 +18,10 @@ _MOST_BYTES = 4 << 30
 _SHARE_OF_ROOM = 0.25
 
 
+def _lines_of(text: bytes) -> list[bytes]:
+    return io.BytesIO(text).readlines()
+
+
 class ConvertedCopy:
     """The lines of ``convert`` in a temporary file without a name. ``size`` is theirs, in bytes.
 
@@ -24,7 +29,7 @@ class ConvertedCopy:
     and each pass converts the file again.
     """
 
-    def __init__(self, convert: Callable[[], Iterator[list[bytes]]]) -> None:
+    def __init__(self, convert: Callable[[], Iterator[bytes]]) -> None:
         self._convert = convert
         self._file: BinaryIO | None = None
         self._room = 0.0
@@ -35,9 +40,9 @@ class ConvertedCopy:
 
     def first_pass(self) -> Iterator[list[bytes]]:
         """Convert the file, and yield its lines in lists. Read all of them before any other pass."""
-        for lines in self._convert():
-            self._keep(b"".join(lines))
-            yield lines
+        for text in self._convert():
+            self._keep(text)
+            yield _lines_of(text)
 
     def _keep(self, text: bytes) -> None:
         self.size += len(text)
@@ -54,7 +59,7 @@ class ConvertedCopy:
     def batches(self) -> Iterator[list[bytes]]:
         """Yield all lines again. Several passes may be under way at once."""
         if self._file is None:
-            return self._convert()
+            return map(_lines_of, self._convert())
         fd = self._file.fileno()
         return batches_of((os.pread(fd, _BLOCK, start) for start in range(0, self.size, _BLOCK)), self.size)
 

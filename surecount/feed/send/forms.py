@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import io
 import json
 import re
 import shlex
@@ -69,8 +70,8 @@ class Expected:
 class Form:
     """The form of a file.
 
-    ``description`` is for people. ``convert`` reads the file from its start. If ``is_plain``, its lines are the file's
-    own bytes.
+    ``description`` is for people. ``convert`` reads the file from its start, and yields one or more whole lines at a
+    time. If ``is_plain``, its lines are the file's own bytes.
 
     Once a table is converted, ``tally`` has the number of its lines of each kind, and ``doubts`` name
     the lines that may be something else. ``warnings`` are about an option that was given. ``utc_column`` has times
@@ -92,20 +93,22 @@ class Form:
     def lines(self) -> Iterator[bytes]:
         """Yield a line for each record; blank lines are no records. Raises SurecountError for what cannot be read."""
         with naming(self.name):
-            yield from self.convert()
+            for text in self.convert():
+                yield from io.BytesIO(text)
 
-    def batches(self) -> Iterator[list[bytes]]:
-        """Yield the same lines in lists."""
-        lines: list[bytes] = []
+    def texts(self) -> Iterator[bytes]:
+        """Yield the same lines, many at a time."""
+        parts: list[bytes] = []
         size = 0
         with naming(self.name):
-            for line in self.convert():
-                lines.append(line)
-                size += len(line)
+            for text in self.convert():
+                parts.append(text)
+                size += len(text)
                 if size >= _BATCH_BYTES:
-                    yield lines
-                    lines, size = [], 0
-        yield lines
+                    yield b"".join(parts)
+                    parts, size = [], 0
+        if size:
+            yield b"".join(parts)
 
     def refuse_doubts(self) -> None:
         """Raise SurecountError, with exit code 1, if the lines that were converted have left a doubt."""
@@ -250,7 +253,7 @@ class _Detection:
                 f"give --format {kind} if the function reads JSON objects",
             )
         file = stack.enter_context(copied(self._name, self._blocks())) if self._compression else self._file
-        return self._made(kind, [kind.title()], partial(parquet.lines if kind == "parquet" else avro_files.lines, file))
+        return self._made(kind, [kind.title()], partial(parquet.texts if kind == "parquet" else avro_files.lines, file))
 
     def _json(self, found: Format) -> Form:
         each, text = self._reading.each, self._sample.strip()
@@ -299,7 +302,7 @@ class _Detection:
         words += [f"the header in line {layout.title + 1:,}"] if layout.title else []
         doubts: list[str] = []
         form = self._made(
-            "csv", words, lambda: table_blocks.lines(self._as_csv(self._texts()), layout, self._reading, tally, doubts)
+            "csv", words, lambda: table_blocks.texts(self._as_csv(self._texts()), layout, self._reading, tally, doubts)
         )
         return replace(form, tally=tally, doubts=doubts, warnings=layout.warnings, delimiter=layout.delimiter)
 
@@ -384,7 +387,7 @@ def _splits_evenly(lines: list[str], reading: Reading) -> bool:
     if layout is None or len(layout.names) < 2:
         return False
     try:
-        has_rows = any([*map(bytes.strip, table_blocks.lines(lines, layout, reading))])
+        has_rows = any([*map(bytes.strip, table_blocks.texts(lines, layout, reading))])
     except UnreadableError:
         return layout.short_rows.has_marker
     return has_rows

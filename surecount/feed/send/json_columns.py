@@ -60,6 +60,11 @@ def bytes_of(column: pa.StringArray) -> memoryview:
     return memoryview(data)[starts[column.offset] : starts[column.offset + len(column)]]
 
 
+def sizes_of(column: pa.StringArray) -> npt.NDArray[np.int32]:
+    """The size of each string in bytes. A null has any size."""
+    return numbers_of(pc.binary_length(column), np.int32)
+
+
 def of_strings(column: pa.StringArray) -> JsonColumn:
     """Escape strings, which have to be valid UTF-8."""
     data = np.frombuffer(bytes_of(column), np.uint8)

@@ -14,7 +14,6 @@ import sys
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import asdict, dataclass, field, replace
-from functools import cached_property
 from hashlib import blake2b
 from itertools import chain, islice, repeat, takewhile
 from pathlib import Path
@@ -111,41 +110,85 @@ class Position:
             ) from error
 
 
-@dataclass
-class Chunk:
-    """Whole lines of an input from ``start`` on, and the ``values`` and ``keys`` of their records.
+class Values:
+    """The values of a chunk's records, to be read any number of times.
 
-    ``keys`` is empty if no field has the key. ``size`` is in bytes. ``unsent`` are the lines that were read beyond the
-    chunk, which is then the last one: the first of them is too large to send, and may be a piece of a line. With
-    ``misfit``, that line is whole, but does not fit the pipeline's schema.
+    Most stay in the text of their lines until they are read. An object for each would cost more than all other work on
+    a chunk, since Python gives their memory back after each chunk.
     """
 
-    start: Position
-    lines: list[bytes] = field(default_factory=list)
-    values: list[bytes] = field(default_factory=list)
-    keys: list[bytes | None] = field(default_factory=list)
-    size: int = 0
-    unsent: list[bytes] = field(default_factory=list)
-    misfit: str = ""
+    def __init__(self) -> None:
+        self._parts: list[bytes | list[bytes]] = []
+        self._count = 0
+
+    def add(self, values: list[bytes]) -> None:
+        self._parts.append(values)
+        self._count += len(values)
+
+    def add_text(self, text: bytes, lines: int) -> None:
+        """Add this many lines, each of which is a value and a line feed."""
+        self._parts.append(text)
+        self._count += lines
+
+    def __len__(self) -> int:
+        return self._count
+
+    def __iter__(self) -> Iterator[bytes]:
+        return chain.from_iterable(map(self._values_of, self._parts))
+
+    @staticmethod
+    def _values_of(part: bytes | list[bytes]) -> Iterable[bytes]:
+        if isinstance(part, list):
+            return part
+        return map(bytes.removesuffix, io.BytesIO(part).readlines(), repeat(b"\n"))
+
+
+class Chunk:
+    """Whole lines of an input from ``start`` to ``end``, and the ``values`` and ``keys`` of their records.
+
+    ``keys`` is empty if no field has the key. ``unsent`` are the lines that were read beyond the chunk, which is then
+    the last one: the first of them is too large to send, and may be a piece of a line. With ``misfit``, that line is
+    whole, but does not fit the pipeline's schema.
+    """
+
+    def __init__(self, start: Position) -> None:
+        self.start = start
+        self.end = start
+        self.texts: list[bytes] = []
+        """The bytes of its lines, in parts."""
+        self.values = Values()
+        self.keys: list[bytes | None] = []
+        self.unsent: list[bytes] = []
+        self.misfit = ""
+
+    def add_lines(self, lines: list[bytes]) -> bytes:
+        """Add lines without their values, and return their text."""
+        self.end = self.end.after(lines)
+        self.texts.append(b"".join(lines))
+        return self.texts[-1]
+
+    @property
+    def line_count(self) -> int:
+        return self.end.line - self.start.line
+
+    @property
+    def size(self) -> int:
+        """The size of its lines, in bytes."""
+        return self.end.byte - self.start.byte
 
     @property
     def blank(self) -> int:
         """The number of lines that are no records."""
-        return len(self.lines) - len(self.values)
+        return self.line_count - len(self.values)
 
     @property
     def without_key(self) -> int:
         """The number of records that lack the key's field."""
         return self.keys.count(None)
 
-    @cached_property
-    def end(self) -> Position:
-        """The position after a chunk that has all its lines."""
-        return self.start.after(self.lines)
-
     @property
     def is_full(self) -> bool:
-        return len(self.lines) >= _CHUNK_LINES or self.size >= _CHUNK_BYTES
+        return self.line_count >= _CHUNK_LINES or self.size >= _CHUNK_BYTES
 
 
 class Input:
@@ -368,9 +411,9 @@ def chunks(
     due = 0.0
     for first in lines:
         if first is not None:
-            if not chunk.lines:
+            if not chunk.line_count:
                 due = clock.monotonic() + _CHUNK_S
-            room = _CHUNK_LINES - len(chunk.lines) - 1
+            room = _CHUNK_LINES - chunk.line_count - 1
             arrived = [first, *filter(None, takewhile(bool, islice(lines, room)))]
             if key is None and encode is None and max(map(len, arrived)) <= largest:
                 _add_as_they_are(chunk, arrived)
@@ -380,32 +423,37 @@ def chunks(
                 yield chunk
                 return
         is_stopped = stopped()
-        if chunk.lines and (chunk.is_full or is_stopped or clock.monotonic() >= due):
+        if chunk.line_count and (chunk.is_full or is_stopped or clock.monotonic() >= due):
             yield chunk
             chunk = Chunk(chunk.end)
             is_stopped = stopped()
         if is_stopped:
             return
-    if chunk.lines:
+    if chunk.line_count:
         yield chunk
 
 
 def _add_as_they_are(chunk: Chunk, lines: list[bytes]) -> None:
     """Add lines that need no key, no encoding and no check of their size."""
+    text = chunk.add_lines(lines)
+    has_blank_lines = any(map(bytes.isspace, lines))
+    if not has_blank_lines and b"\r" not in text:
+        chunk.values.add_text(text, len(lines))
+        return
     values = [*map(bytes.removesuffix, lines, repeat(b"\n"))]
-    if any(map(bytes.isspace, lines)):
+    if has_blank_lines:
         values = [value for value in values if value.strip(BLANK)]
-    chunk.values += map(bytes.removesuffix, values, repeat(b"\r"))
+    values = [*map(bytes.removesuffix, values, repeat(b"\r"))]
     if lines[-1].endswith(b"\r") and lines[-1].strip(BLANK):
-        chunk.values[-1] = lines[-1]  # at the end of the input, it is no line end
-    chunk.lines += lines
-    chunk.size += sum(map(len, lines))
+        values[-1] = lines[-1]  # at the end of the input, it is no line end
+    chunk.values.add(values)
 
 
 def _add_one_by_one(
     chunk: Chunk, lines: list[bytes], key: tuple[str, ...] | None, largest: int, encode: Callable[[bytes], bytes] | None
 ) -> None:
     """Add lines, up to the first one that cannot be sent."""
+    values = []
     for at, line in enumerate(lines):
         value = value_of(line)
         found = key_of(value, key) if key else None
@@ -417,10 +465,10 @@ def _add_one_by_one(
         # Before the check for blank lines, since this may be a piece of a line.
         if chunk.misfit or len(value) + len(found or b"") > largest:
             chunk.unsent = lines[at:]
-            return
+            break
         if not is_blank:
-            chunk.values.append(value)
+            values.append(value)
             if key is not None:
                 chunk.keys.append(found)
-        chunk.lines.append(line)
-        chunk.size += len(line)
+    chunk.add_lines(lines[: len(lines) - len(chunk.unsent)])
+    chunk.values.add(values)

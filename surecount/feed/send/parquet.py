@@ -31,24 +31,29 @@ _WORST_BATCH_BYTES = 32 << 20
 """What a batch may take if each value is the longest of its dictionary."""
 _WORST_LISTS_BYTES = 256 << 20
 _WORST_LISTS_FACTOR = 16
-_PIECE_BYTES = 1 << 20
+_PIECE_BYTES = 512 << 10
 _BUFFER_BYTES = 64 << 10
 _YEARS_OF_NANOSECONDS = range(1678, 2262)
 
 
 def lines(file: BinaryIO) -> Iterator[bytes]:
     """Yield each row as a line of JSON. Raises UnreadableError if the file is damaged."""
+    return chain.from_iterable(map(io.BytesIO, texts(file)))
+
+
+def texts(file: BinaryIO) -> Iterator[bytes]:
+    """Yield the same lines, many at a time."""
     try:
         metadata, count = pq.ParquetFile(file).metadata, 0
         for number in range(metadata.num_row_groups):
             for rows in _RowGroup(file, metadata, number).lines():
-                sizes = json_columns.numbers_of(pc.binary_length(rows), np.int32)
+                sizes = json_columns.sizes_of(rows)
                 if sizes.max(initial=0) > LONGEST:
                     raise too_long(f"row {count + int(sizes.argmax()) + 1:,}")
                 count += len(rows)
                 step = max(1, _PIECE_BYTES * len(rows) // int(sizes.sum() + 1))
                 for start in range(0, len(rows), step):
-                    yield from io.BytesIO(json_columns.bytes_of(rows[start : start + step]))
+                    yield bytes(json_columns.bytes_of(rows[start : start + step]))
         if count != (stated := sum(metadata.row_group(at).num_rows for at in range(metadata.num_row_groups))):
             raise OSError(f"it has {plural(count, 'rows')}, and says that it has {stated:,}")
     except (pa.ArrowException, OSError, UnicodeError, orjson.JSONEncodeError) as error:

@@ -263,14 +263,14 @@ def _send_all(
     chunk = Chunk(start)
     try:
         for chunk in chunks(lines, start, key=key, largest=largest, stopped=stop, encode=encoder):
-            if chunk.lines:
+            if chunk.line_count:
                 commit(chunk)
                 sent(chunk)
     except EndedError as ended:
         why = _why(ended, options)
         if ended.undecided:
-            why += f"\nKafka has not confirmed whether the next {plural(len(chunk.lines), 'lines were')} committed, too"
-        return _Unsent(why, chunk.start, chain(chunk.lines, chunk.unsent, lines), ended.gave_up)
+            why += f"\nKafka has not confirmed whether the next {plural(chunk.line_count, 'lines were')} committed, too"
+        return _Unsent(why, chunk.start, chain(chunk.texts, chunk.unsent, lines), ended.gave_up)
     except SurecountError as error:
         if not isinstance(source, Converted):
             raise

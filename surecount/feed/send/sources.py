@@ -83,7 +83,7 @@ def checked(raw: Input, reading: Reading, expected: Expected, on_step: OnStep = 
             return
         if (file.size or 0) > _LARGE_BYTES:
             on_step(f"checking that all of {raw.name} can be read as {form.description}")
-        with closing(ConvertedCopy(form.batches)) as copy:
+        with closing(ConvertedCopy(form.texts)) as copy:
             content = Content().followed_by(form.checking_encoding(chain.from_iterable(copy.first_pass())))
             form.refuse_doubts()
             tally = None if form.tally is None else {**form.tally}

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import io
 from collections import Counter, deque
 from collections.abc import Iterable, Iterator
 from itertools import islice
@@ -20,14 +19,14 @@ _BLOCK_CHARACTERS = 1 << 20
 """A smaller table is read faster than Arrow is imported."""
 
 
-def lines(
-    texts: Iterable[str],
+def texts(
+    parts: Iterable[str],
     layout: Layout,
     reading: Reading,
     tally: Counter[str] | None = None,
     listed_doubts: list[str] | None = None,
 ) -> Iterator[bytes]:
-    """Yield each row as a line of JSON, and a blank line for an empty row or a further header.
+    """Yield each row as a line of JSON, and a blank line for an empty row or a further header; often many at a time.
 
     ``tally`` gets the number of lines of each kind: record, header, title, blank and skipped. ``listed_doubts`` gets
     the lines that may be something else. Raises UnreadableError for a row that does not fit the header.
@@ -35,7 +34,7 @@ def lines(
     table = Table(
         layout, reading, Counter() if tally is None else tally, [] if listed_doubts is None else listed_doubts
     )
-    text, skipped = TextLines(texts), LineNumbers(reading.skip_lines)
+    text, skipped = TextLines(parts), LineNumbers(reading.skip_lines)
     deque(islice(text, layout.skipped), maxlen=0)
     rows = rows_of(text, layout, skipped if reading.skip_lines else ())
     reader: ColumnReader | None = None
@@ -54,7 +53,7 @@ def lines(
         else:
             last_line = text.put_back(converted.rest, converted.lines)
             table.add_ordinary(converted.lines, converted.numbers)
-            yield from io.BytesIO(converted.json)
+            yield converted.json
         for row in rows:
             yield table.line_of(*row)
             if text.count >= last_line:

@@ -49,6 +49,8 @@ class ColumnReader:
 
     def __init__(self, reading: Reading, special: SpecialColumns | None) -> None:
         self._reading, self._special = reading, special
+        self._nulls = _column(["", *reading.nulls])
+        self._longest_null = json_columns.sizes_of(self._nulls).max()
         self._with_values = 0
         """The column that has last shown rows to be ordinary."""
 
@@ -59,7 +61,8 @@ class ColumnReader:
         # Arrow would drop a byte order mark.
         if layout.padded or layout.trims or not layout.delimiter.isascii() or block.startswith("\ufeff"):
             return None
-        data = _whole_rows(block.encode(), layout)
+        encoded = block.encode()
+        data = _whole_rows(encoded, layout)
         if not data or (sums.looks_for_labels and _matches(data, totals.LABEL.pattern)):
             return None
         cells = _cells(data, layout)
@@ -74,7 +77,7 @@ class ColumnReader:
         return ConvertedRows(
             json=bytes(json_columns.bytes_of(json_columns.objects(escaped, "\n"))),
             lines=len(cells[0]) + sum(map(_line_ends, cells)),
-            rest=_last_lines(block, data, left_lines),
+            rest=_last_lines(encoded, data, left_lines),
             numbers=[_numbers(column, has_numbers=sums.has_numbers(at)) for at, column in enumerate(columns.values())],
         )
 
@@ -92,15 +95,16 @@ class ColumnReader:
                 return True
         return False
 
+    def _with_nulls(self, column: pa.StringArray) -> pa.StringArray:
+        # Sizes are much quicker to compare than texts.
+        if json_columns.sizes_of(column).min() > self._longest_null:
+            return column
+        is_null = pc.is_in(column, self._nulls)
+        return pc.if_else(is_null, constant(None), column) if is_null.true_count else column
+
     def _as_sent(self, columns: _Columns) -> _Columns | None:
         """Apply the options. None if they refuse a row."""
-        nulls = _column(["", *self._reading.nulls])
-        columns = as_read = {
-            name: pc.if_else(is_null, constant(None), column)
-            if (is_null := pc.is_in(column, nulls)).true_count
-            else column
-            for name, column in columns.items()
-        }
+        columns = as_read = {name: self._with_nulls(column) for name, column in columns.items()}
         if self._reading.decimal_comma:
             columns = {name: _mapped(column, _MAY_HAVE_A_COMMA, with_point) for name, column in columns.items()}
         if self._special is None:
@@ -177,12 +181,12 @@ def _line_ends(column: pa.StringArray) -> int:
     return int(np.count_nonzero(np.frombuffer(json_columns.bytes_of(column), np.uint8) == ord("\n")))
 
 
-def _last_lines(block: str, data: bytes, count: int) -> str:
+def _last_lines(block: bytes, data: bytes, count: int) -> str:
     """The end of a block: the last lines of ``data``, with which it begins, and all that follows them."""
     start = len(data) - 1
     for _ in range(count):
         start = data.rfind(b"\n", 0, start)
-    return block[len(data[: start + 1].decode()) :]
+    return block[start + 1 :].decode()
 
 
 def _rows(columns: _Columns, names: list[str]) -> list[dict[str, str | None]]:

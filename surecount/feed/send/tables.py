@@ -132,6 +132,8 @@ def with_point(cell: str | None) -> str | None:
 
 def first_date(cell: str) -> str:
     """The first of two dates, as in ``2024-03-01 to 2024-03-02``. Any other cell stays as it is."""
+    if " " not in cell and "/" not in cell:
+        return cell
     return match[1] if (match := _TWO_DATES.fullmatch(cell)) else cell
 
 

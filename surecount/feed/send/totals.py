@@ -35,8 +35,9 @@ class _ColumnSum:
 
     def add(self, numbers: list[float]) -> None:
         if numbers:
-            self.total, self.count, self.recent = self.total + sum(numbers), self.count + len(numbers), numbers
-            self.group_total += sum(numbers)
+            total = sum(numbers)
+            self.total, self.count, self.recent = self.total + total, self.count + len(numbers), numbers
+            self.group_total += total
             self.group_count += len(numbers)
             self.largest = max(self.largest, max(numbers), -min(numbers))
 

@@ -151,5 +151,5 @@ def test_a_stream_ends_before_a_line_that_does_not_fit() -> None:
     lines = [b'{"at": 1}\n', b"\n", b'{"at": "x"}\n', b'{"at": 3}\n']
     write = encoder("avro", schema_text=record_of(at="long"))
     [chunk] = chunks(iter(lines), Position(), key=("at",), largest=100, stopped=lambda: False, encode=write)
-    assert (chunk.keys, chunk.values, chunk.blank, chunk.unsent) == ([b"1"], [b"\x02"], 1, lines[2:])
+    assert (chunk.keys, [*chunk.values], chunk.blank, chunk.unsent) == ([b"1"], [b"\x02"], 1, lines[2:])
     assert chunk.misfit.startswith('at is "x"')

@@ -74,8 +74,10 @@ def test_sending_can_continue_from_every_position(folder: Path, content: bytes, 
         with opened(file) as source:
             found = cut(source, Position())
         assert values(found) == records_of(content)
-        assert b"".join(line for chunk in found for line in chunk.lines) == content
-        assert all(len(chunk.lines) <= size for chunk in found)
+        assert b"".join(text for chunk in found for text in chunk.texts) == content
+        assert values(found) == records_of(content), "a transaction that is repeated reads them again"
+        assert sum(len(chunk.values) for chunk in found) == len(records_of(content))
+        assert all(chunk.line_count <= size for chunk in found)
         for number, chunk in enumerate(found, start=1):
             committed = Position.parse(chunk.end.byte, chunk.end.metadata)
             with opened(file) as source:
