@@ -14,11 +14,12 @@ from typing import Annotated, Any
 import typer
 from pydantic import ValidationError
 
+from surecount._util.garbage import rare_garbage_collection
 from surecount._util.without_pandas import without_pandas
 from surecount.cli import templates
 from surecount.cli.console import Directory, Trimmed, err, out, table
 from surecount.cli.file_options import with_reading
-from surecount.cluster.local.stack import DEFAULT_DIRECTORY, Stack
+from surecount.cluster.local.layout import DEFAULT_DIRECTORY, Layout
 from surecount.engine.decoding.samples import Sample as RawRecord
 from surecount.errors import SurecountError
 from surecount.feed.draft import sample as samples
@@ -129,15 +130,16 @@ def new(
     else:
         templates.refuse_existing([target])
         servers = servers or _local_servers(directory)
-        with err.status("reading the sample"), without_pandas():
-            if topic is not None:
-                sample = samples.of_topic(Kafka(bootstrap_servers=servers), topic, known)
-                following = f"surecount submit {quoted}"
-            else:
-                sample = samples.of_file(None if file == Path("-") else file, reading)
-                following = f"surecount run {quoted} {shlex.quote(str(file))}{sample.reading}"
-        with without_pandas():
+        with without_pandas(), rare_garbage_collection():
+            with err.status("reading the sample"):
+                if topic is not None:
+                    sample = samples.of_topic(Kafka(bootstrap_servers=servers), topic, known)
+                    following = f"surecount submit {quoted}"
+                else:
+                    sample = samples.of_file(None if file == Path("-") else file, reading)
+                    following = f"surecount run {quoted} {shlex.quote(str(file))}{sample.reading}"
             content = _drafted(name, servers, topic or f"{name}.events", sample, wishes)
+            del sample  # or else the next search for garbage goes through all its values
         written = templates.write_all({target: content})
     schema = folder / "pipeline.schema.json"
     schema.write_text(json.dumps(config.json_schema(), indent=2) + "\n", encoding="utf-8")
@@ -156,8 +158,11 @@ def _registry(**options: str | Path | None) -> Registry | None:
 
 
 def _local_servers(directory: Path) -> str:
-    with suppress(SurecountError):
-        return Stack(directory).bootstrap_servers
+    if Layout(directory).stack_file.exists():
+        from surecount.cluster.local.stack import Stack  # it takes long to import
+
+        with suppress(SurecountError):
+            return Stack(directory).bootstrap_servers
     return Kafka().bootstrap_servers
 
 

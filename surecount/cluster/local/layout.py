@@ -26,6 +26,7 @@ FLINK_PLUGINS = _JARS / "plugins"
 FLINK_LIB = _JARS / "lib"
 """Links to all jars of Flink processes and clients, made by `make setup`."""
 ARCHIVES = _JARS / "archives"
+DEFAULT_DIRECTORY = Path(".surecount")
 BROKER_LOGGING = Path(__file__).with_name("kafka-log4j2.properties")
 
 

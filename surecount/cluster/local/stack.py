@@ -23,6 +23,7 @@ from surecount._util.places import PROJECT
 from surecount._util.waiting import wait_until
 from surecount.cluster.local import processes, python_workers
 from surecount.cluster.local.flink import client_env
+from surecount.cluster.local.layout import DEFAULT_DIRECTORY as DEFAULT_DIRECTORY
 from surecount.cluster.local.layout import Layout
 from surecount.cluster.local.prepare import Request, prepare
 from surecount.cluster.local.prerequisites import (
@@ -48,7 +49,6 @@ from surecount.cluster.local.storage import Storage
 from surecount.errors import SurecountError
 from surecount.model.config import Kafka
 
-DEFAULT_DIRECTORY = Path(".surecount")
 READY_TIMEOUT_S = 120.0
 _CAUSE_WITHIN = 1_000
 _LOG_LINES_SHOWN = 15

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 from collections.abc import Sequence
 from contextlib import suppress
-from itertools import repeat
 from typing import Any, NamedTuple
 
 from surecount.audit.records.rules import NO_ENVELOPE, Envelope
@@ -27,13 +26,13 @@ class SampledEvents(NamedTuple):
 
 def recognized(values: Sequence[bytes], envelopes: Sequence[Envelope] = ()) -> SampledEvents | None:
     """Return the events if most records are CloudEvents."""
-    headers = [*map(_headers, envelopes or repeat(NO_ENVELOPE, len(values)))]
+    headers = [*map(_headers, envelopes)]
     if not any(map(cloudevents.may_be_binary, headers)) and not any(b'"specversion"' in value for value in values):
         return None
     documents = []
     binary = 0
     events = 0
-    for value, own_headers in zip(values, headers, strict=True):
+    for value, own_headers in zip(values, headers or [_headers(NO_ENVELOPE)] * len(values), strict=True):
         parsed = _parsed(value)
         if cloudevents.is_binary(own_headers, parsed, CloudEvents()):
             event = _attributes(own_headers)

@@ -155,14 +155,19 @@ class Column:
     def numbers(self) -> dict[Value, Decimal]:
         """The values that are numbers or number texts."""
         are_numbers = self._are_numbers()
+        if not are_numbers:
+            return {}
         decimals = map(Decimal, compress(self.texts, are_numbers))
         return dict(zip(compress(self.counts, are_numbers), decimals, strict=True))
 
     def _are_numbers(self) -> Sequence[object]:
+        """Whether each of the texts is a number. It may be empty if none is."""
         texts = self.arrow_texts
         if texts is None:
             return [*map(_NUMBER.fullmatch, self.texts)]
         matches = pc.match_substring_regex(texts, f"^(?:{_NUMBER.pattern})$")
+        if not matches.true_count:
+            return []
         return cast("list[bool]", matches.to_numpy(zero_copy_only=False).tolist())
 
     @cached_property
@@ -173,6 +178,8 @@ class Column:
     @cached_property
     def other_than_numbers(self) -> Counter[Value]:
         """The values that are no numbers, except for the empty text."""
+        if len(self.numbers) == len(self.counts):
+            return Counter()
         return Counter({value: n for value, n in self.counts.items() if value not in self.numbers and value != ""})
 
     @cached_property
@@ -246,6 +253,7 @@ class _Fields:
     def __init__(self) -> None:
         self.columns: dict[tuple[str, ...], Column] = {}
         self.objects: set[tuple[str, ...]] = set()
+        self._shared: dict[tuple[str, ...], dict[Value, Value]] = {}
 
     def add(self, objects: Iterable[tuple[int, dict[str, Any]]], outer: tuple[str, ...]) -> None:
         """Add objects with their rows. Neighbours that have the same members are turned into columns at once."""
@@ -276,4 +284,5 @@ class _Fields:
                 return
             column = self.columns[parts] = Column(parts)
         column.rows += rows
-        column.values += values
+        # Equal values share one object. Later passes over the column then find most of them in the CPU's cache.
+        column.values += map(self._shared.setdefault(parts, {}).setdefault, values, values)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from decimal import Context
+from decimal import Context, Decimal
 from typing import Any
 
 from surecount.feed.draft.columns import Column
@@ -112,8 +112,9 @@ def sum_settings(column: Column, *, is_whole: bool) -> tuple[dict[str, Any], boo
     decimals.
     """
     numbers = column.numbers.values()
-    digits = max((number.adjusted() + 1 for number in numbers), default=0) + column.scale
-    are_doubles = column.scale and any(len(n.normalize(_EXACT).as_tuple().digits) >= _DOUBLE_DIGITS for n in numbers)
+    digits = max(map(Decimal.adjusted, numbers), default=-1) + 1 + column.scale
+    may_be_doubles = column.scale and digits >= _DOUBLE_DIGITS
+    are_doubles = may_be_doubles and any(len(n.normalize(_EXACT).as_tuple().digits) >= _DOUBLE_DIGITS for n in numbers)
     settings: dict[str, Any] = {}
     if column.declared_kind == "float":
         settings, is_lenient = {"type": "float"}, False

@@ -7,7 +7,7 @@ import difflib
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
-from itertools import islice
+from itertools import filterfalse, islice
 from pathlib import Path
 
 from surecount._util.wording import plural
@@ -140,7 +140,7 @@ def _head(descriptor: int) -> bytes:
 
 
 def _of_form(form: Form, reading: Reading) -> Sample:
-    lines = (line for line in form.lines() if line.strip())
+    lines = filterfalse(bytes.isspace, form.lines())
     records = _first(lines)
     sample = _of_records(form.name, records, is_whole=next(lines, None) is None, is_table=form.format == "csv")
     description = "JSON Lines" + form.description.removeprefix("lines") if form.format == "lines" else form.description

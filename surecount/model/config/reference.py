@@ -51,10 +51,15 @@ def descriptions(model: type[Model]) -> Mapping[str, str]:
     for base in reversed(model.__mro__):
         if not issubclass(base, Model) or base is Model:
             continue
-        body = ast.parse(inspect.getsource(sys.modules[base.__module__])).body
-        [found] = [node for node in body if isinstance(node, ast.ClassDef) and node.name == base.__name__]
+        found = _classes(base.__module__)[base.__name__]
         for node, after in zip(found.body, found.body[1:], strict=False):
             match node, after:
                 case ast.AnnAssign(target=ast.Name(id=name)), ast.Expr(value=ast.Constant(value=str(text))):
                     texts[name] = " ".join(text.split())
     return texts
+
+
+@cache
+def _classes(module: str) -> Mapping[str, ast.ClassDef]:
+    body = ast.parse(inspect.getsource(sys.modules[module])).body
+    return {node.name: node for node in body if isinstance(node, ast.ClassDef)}
