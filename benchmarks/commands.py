@@ -473,8 +473,8 @@ def breadth_command(
         list[str] | None,
         typer.Option(metavar="NAME", help=f"Run only this case: {', '.join(BREADTH_CASES)}. Repeatable."),
     ] = None,
-    size: Annotated[int, typer.Option(min=1_000, help="Use this many events, then ten times as many.")] = 30_000,
-    rounds: Annotated[int, typer.Option(min=1, help="Repeat each run this often, programs alternating.")] = 3,
+    size: Annotated[int, typer.Option(min=1_000, help="Use this many events, then ten times as many.")] = 100_000,
+    rounds: Annotated[int, typer.Option(min=1, help="Repeat the cases with a goal this often.")] = 3,
     seed: Annotated[int | None, typer.Option(help="Draw the input from this seed. Default: a new one.")] = None,
 ) -> None:
     """Measure commands, HTTP routes and Python functions at two sizes, each beside its baseline."""

@@ -1,4 +1,4 @@
-"""One checked run of each command, and of its baseline. Each function returns the cost of the timed part."""
+"""One checked run of each command that needs no running job, and of its baseline. Each returns its cost."""
 
 from __future__ import annotations
 
@@ -8,11 +8,12 @@ import shutil
 from itertools import islice
 from pathlib import Path
 
+import pyarrow.compute as pc
 import pyarrow.parquet
 
 from benchmarks.breadth import checks
 from benchmarks.breadth.costs import Cost
-from benchmarks.breadth.workload import AGGREGATE, MONTH, PERIOD, Workload
+from benchmarks.breadth.workload import AGGREGATE, MONTH, PERIOD, REASON, Workload
 from surecount.cluster.kafka import topics
 from surecount.model import config
 from tests.support.fetched import packages
@@ -40,11 +41,18 @@ def explain_all(work: Workload) -> Cost:
     return cost
 
 
+def explain_csv(work: Workload) -> Cost:
+    cost = work.on_stack("explain", work.bills, *_large_month(work), "--csv")
+    ids = checks.csv_rows(work.output).filter(pc.field("account") == "result")["event_id"]
+    checks.equal("the listed events", sorted(ids.to_pylist()), sorted(work.answers.billed))
+    return cost
+
+
 def void(work: Workload) -> Cost:
     """Void another event in each round. It leaves the right answers, too."""
     billed = work.answers.billed
     event_id = next(islice(billed, len(billed) // 2, None))
-    cost = work.on_stack("void", work.bills, "--id", event_id, "--reason", "a benchmark", "--yes")
+    cost = work.on_stack("void", work.bills, "--id", event_id, "--reason", REASON, "--yes")
     del billed[event_id]
 
     work.on_stack("view", work.bills, "--once")
@@ -55,24 +63,16 @@ def void(work: Workload) -> Cost:
     return cost
 
 
-def recount(work: Workload) -> Cost:
-    cost = work.on_stack("recount", work.bills, *MONTH, "--reason", "a benchmark", "--dry-run", "--json")
-    [compared] = work.printed()["aggregates"]
-    checks.equal("adjustments", compared["adjustments"], 0)
-    checks.equal("has compared rows", compared["compared"] > 0, True)
-    return cost
-
-
 def count_rejects(work: Workload) -> Cost:
     cost = work.on_stack("rejects", "count", work.bills, "--json")
-    checks.equal("rejects", work.printed()["total"], work.answers.untimed_lines)
+    checks.equal("rejects", work.printed()["total"], work.answers.untimed_lines.total())
     return cost
 
 
 def list_rejects(work: Workload) -> Cost:
     cost = work.on_stack("rejects", "list", work.bills, "--json")
     offsets = {reject["offset"] for reject in checks.json_lines(work.output)}
-    checks.equal("rejects", len(offsets), work.answers.untimed_lines)
+    checks.equal("rejects", len(offsets), work.answers.untimed_lines.total())
     return cost
 
 
@@ -85,9 +85,10 @@ def new(work: Workload, form: str) -> Cost:
     cost = work.command("new", "draft", "--from", getattr(work, form), "--folder", folder, *choices)
 
     # The draft has to find the event time and the types. It is tried on a short log.
-    sample = work.tenth.tenth
+    sample = work.sample
     work.command("run", folder / "draft.toml", getattr(sample, form), "--csv")
-    counted = {(row[shape.customer], row["start"][:10]): int(row[shape.units]) for row in checks.csv_rows(work.output)}
+    rows = checks.csv_rows(work.output).to_pylist()
+    counted = {(row[shape.customer], row["start"][:10]): int(row[shape.units]) for row in rows}
     checks.equal("units", counted, {cell: sums.units for cell, sums in sample.answers.customer_days.items()})
     return cost
 
@@ -109,29 +110,62 @@ def duckdb(work: Workload) -> Cost:
 
 def test(work: Workload) -> Cost:
     """The first round writes the expected output, which is checked here. ``test`` fails if its output differs."""
-    small = work.tenth
-    case = small.folder / "cases" / "month"
+    case = work.folder / "cases" / "month"
     if not case.exists():
         case.mkdir(parents=True)
-        shutil.copy(small.jsonl, case / "records.jsonl")
-        small.command("test", small.offline, "--update")
+        shutil.copy(work.jsonl, case / "records.jsonl")
+        work.command("test", work.offline, "--update")
     results = [line["result"] for line in checks.json_lines(case / "expected.jsonl") if "result" in line]
-    checks.customer_days(small, checks.flat(results))
-    return small.command("test", small.offline)
+    checks.customer_days(work, checks.flat(results))
+    return work.command("test", work.offline)
 
 
 def send(work: Workload, form: str) -> Cost:
     file = work.unused_pipeline()
     cost = work.command("send", file, getattr(work, form), "--partitions", 1)
-    checks.topic(work, file.stem)
+    checks.topic(work, file)
+    return cost
+
+
+def generate(work: Workload) -> Cost:
+    file = work.unused_pipeline()
+    cost = work.command("generate", file, "--events", work.events, "--partitions", 1, "--json")
+    checks.equal("records", sum(map(len, checks.topic_values(work, file.stem))), work.events)
+    work.stage().delete([file.stem])
+    return cost
+
+
+def check(work: Workload) -> Cost:
+    cost = work.command("check", work.offline, "--json")
+    checks.equal("aggregates", [aggregate["name"] for aggregate in work.printed()["aggregates"]], [AGGREGATE])
+    return cost
+
+
+def size(work: Workload) -> Cost:
+    load = "--rate", work.events // 100, "--keys", work.events, "--value-bytes", 200
+    cost = work.command("size", work.offline, *load, "--json")
+    checks.equal("has needs", any(need["amount"] > 0 for need in work.printed()["needs"]), True)
+    return cost
+
+
+def acls(work: Workload) -> Cost:
+    cost = work.on_stack("acls", work.devices, "--json")
+    checks.equal("has the results", f"{work.devices.stem}.results" in {right["name"] for right in work.printed()}, True)
+    return cost
+
+
+def list_topics(work: Workload) -> Cost:
+    cost = work.on_stack("topics", work.devices, "--json")
+    checks.equal("has the results", f"{work.devices.stem}.results" in {topic["name"] for topic in work.printed()}, True)
     return cost
 
 
 def plain_producer(work: Workload) -> Cost:
-    pipeline = config.load(work.unused_pipeline())
+    file = work.unused_pipeline()
+    pipeline = config.load(file)
     topics.ensure_source(pipeline, 1)
     cost = work.program("produce", pipeline.kafka.bootstrap_servers, pipeline.name, work.jsonl)
-    checks.topic(work, pipeline.name)
+    checks.topic(work, file)
     return cost
 
 
@@ -139,7 +173,7 @@ def view(work: Workload) -> Cost:
     for file in work.folder.glob(f"{work.devices.stem}.db*"):
         file.unlink()
     cost = work.on_stack("view", work.devices, "--once")
-    checks.device_days(work, checks.table_rows(work.devices.with_suffix(".db")))
+    checks.device_days(work, checks.table_rows(work.devices.with_suffix(".db"), work.shape))
     return cost
 
 
@@ -147,7 +181,7 @@ def plain_inserts(work: Workload) -> Cost:
     copy = work.folder / "copy.db"
     copy.unlink(missing_ok=True)
     cost = work.program("sqlite_inserts", work.viewed.with_suffix(".db"), AGGREGATE, copy)
-    checks.device_days(work, checks.table_rows(copy))
+    checks.device_days(work, checks.table_rows(copy, work.shape))
     return cost._replace(cpu_s=work.printed()["cpu_s"])
 
 
@@ -175,7 +209,7 @@ def query_parquet(work: Workload) -> Cost:
     file = work.folder / "rows.parquet"
     file.unlink(missing_ok=True)
     cost = work.on_stack("query", work.viewed, "--parquet", file)
-    checks.device_days(work, pyarrow.parquet.read_table(file).to_pylist())
+    checks.device_days(work, pyarrow.parquet.read_table(file))
     return cost
 
 
@@ -185,19 +219,51 @@ def plain_csv(work: Workload) -> Cost:
     return cost
 
 
+def submit(work: Workload) -> Cost:
+    """The cases of the view check what this job has counted."""
+    _ = work.devices
+    return work.setup_costs["submit"]
+
+
+def stop(work: Workload) -> Cost:
+    work.on_stack("snapshots", "list", work.devices, "--json")
+    [job] = work.printed()
+    checks.equal("is a savepoint", "savepoint" in job["newest"], True)
+    return work.setup_costs["stop"]
+
+
 def close(work: Workload) -> Cost:
-    """A dry run from the topics, since a period closes only once."""
-    cost = work.on_stack("close", work.devices, *MONTH, "--name", "trial", "--fresh", "--dry-run", "--json")
-    closed = work.printed()
-    totals = closed["totals"][AGGREGATE]
-    checks.equal("unproven parts", closed["audit"]["unproven"], [])
-    checks.equal("rows and count", (totals["rows"], totals["count"]), (len(work.answers.device_days), work.events))
+    show_period(work)
+    return work.setup_costs["close"]
+
+
+def show_period(work: Workload) -> Cost:
+    cost = work.command("periods", "show", work.closed, PERIOD, "--json")
+    period = work.printed()
+    totals = period["totals"][AGGREGATE]
+    expected = True, len(work.answers.device_days), work.events
+    checks.equal("proof, rows and count", (period["proven"], totals["rows"], totals["count"]), expected)
+    return cost
+
+
+def list_periods(work: Workload) -> Cost:
+    cost = work.command("periods", "list", work.closed, "--json")
+    checks.equal("periods", [period["name"] for period in work.printed()], [PERIOD])
+    return cost
+
+
+def journal(work: Workload) -> Cost:
+    cost = work.command("journal", work.closed, "--json")
+    checks.equal("entries", [entry["name"] for entry in work.printed()], [PERIOD])
     return cost
 
 
 def export(work: Workload) -> Cost:
+    """A statement with the digest of the journal has the rows that ``export_csv`` checks."""
     cost = work.command("periods", "export", work.closed, PERIOD)
-    checks.device_days(work, checks.flat(islice(checks.json_lines(work.output), 1, None)))
+    digest = hashlib.sha256(work.output.read_bytes()).hexdigest()
+    work.command("periods", "show", work.closed, PERIOD, "--json")
+    checks.equal("the digest", digest, work.printed()["digest"])
     return cost
 
 

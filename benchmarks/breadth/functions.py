@@ -1,39 +1,56 @@
-"""One checked call of each Python function. Each function here returns the cost of the timed part."""
+"""One checked call of each Python function that needs no running job. Each function here returns its cost."""
 
 from __future__ import annotations
 
-import json
-from pathlib import Path
-from typing import Any
-
 from benchmarks.breadth import checks
 from benchmarks.breadth.costs import Cost
-from benchmarks.breadth.log import BEGIN, END
-from benchmarks.breadth.workload import Workload
+from benchmarks.breadth.workload import MONTH_KEYWORDS, Workload
+
+
+def check(work: Workload) -> Cost:
+    """It raises an error unless the file is valid."""
+    return work.program("check", work.offline)
 
 
 def testing_run(work: Workload) -> Cost:
-    small = work.tenth
-    cost = small.program("testing_run", small.offline, small.jsonl)
-    printed = small.printed()
-    checks.customer_days(small, checks.flat(printed["rows"]))
+    cost = work.program("testing_run", work.offline, work.jsonl)
+    printed = work.printed()
+    checks.customer_days(work, checks.flat(printed["rows"]))
     return cost._replace(cpu_s=printed["cpu_s"])
 
 
+def send(work: Workload) -> Cost:
+    file = work.unused_pipeline()
+    _, cost = work.call(file, "send", file=work.jsonl, partitions=1)
+    checks.topic(work, file)
+    return cost
+
+
+def on_bills(work: Workload, method: str) -> Cost:
+    """A call that has made ``bills``. The cases of the audit and of ``explain`` check what the job has counted."""
+    _ = work.bills
+    return work.setup_costs[f"Client.{method}"]
+
+
 def query(work: Workload) -> Cost:
-    rows, cost = _call(work, work.viewed, "query")
-    checks.device_days(work, checks.flat(rows))
+    answer, cost = work.call(work.viewed, "query")
+    checks.device_days(work, checks.flat(answer["rows"]))
     return cost
 
 
 def explain(work: Workload) -> Cost:
-    key = {work.shape.customer: work.shape.large}
-    answer, cost = _call(work, work.bills, "explain", key=key, since=BEGIN.isoformat(), until=END.isoformat())
+    answer, cost = work.call(work.bills, "explain", key={work.shape.customer: work.shape.large}, **MONTH_KEYWORDS)
     checks.explanation(work, answer, has_all_records=True)
     return cost
 
 
-def _call(work: Workload, pipeline: Path, method: str, **keywords: object) -> tuple[Any, Cost]:
-    cost = work.program("client", pipeline, work.stack_folder, method, json.dumps(keywords))
-    printed = work.printed()
-    return printed["returned"], cost._replace(cpu_s=printed["cpu_s"])
+def list_rejects(work: Workload) -> Cost:
+    rejects, cost = work.call(work.bills, "rejects")
+    checks.equal("rejects", len({reject["offset"] for reject in rejects}), work.answers.untimed_lines.total())
+    return cost
+
+
+def count_rejects(work: Workload) -> Cost:
+    counts, cost = work.call(work.bills, "count_rejects")
+    checks.equal("rejects", sum(counts.values()), work.answers.untimed_lines.total())
+    return cost

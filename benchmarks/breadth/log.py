@@ -9,20 +9,28 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta, timezone
 from decimal import Decimal
+from functools import cached_property
 from itertools import accumulate
 from pathlib import Path
 from random import Random
 from typing import Any, NamedTuple
 
 import orjson
+import pyarrow as pa
 import pyarrow.json
 import pyarrow.parquet
 
 BEGIN = datetime(2026, 4, 1, tzinfo=UTC)
 END = datetime(2026, 5, 1, tzinfo=UTC)
+DAYS = pa.schema(
+    {"key": pa.string(), "day": pa.string(), "count": pa.int64(), "units": pa.int64(), "price": pa.decimal128(38, 9)}
+)
+DAY_ORDER = [("day", "ascending"), ("key", "ascending")]
 _CUSTOMERS = 2_000
 _COPIES = 0.01
-_UNTIMED = 0.02
+_UNTIMED_EVERY = 33
+"""So that even 100 events have an untimed one in each third of the month."""
+MAX_QUICK_DURATION = 999
 _REMARKS = ("ok", "GET /v2/search?q=a,b", 'client "nightly" 7.1', "Zürich → 東京", "cache miss, retried")
 
 
@@ -71,23 +79,39 @@ type Days = dict[tuple[str, str], Sums]
 class Answers:
     """The right answers. Each event counts once, and ``lines`` includes the copies.
 
-    An event with a negative duration is *untimed*. Only the pipeline of bills rejects it. ``billed`` has the user of
-    each other event of the large customer, by its id.
+    An event with a negative duration is *untimed*, and some pipelines reject it. ``untimed_lines`` counts these by day.
+    Of the other events, about half are *quick*. ``billed`` has their users by id, if they are the large customer's.
     """
 
     lines: int = 0
     line_units: int = 0
-    untimed_lines: int = 0
+    quick_events: int = 0
+    untimed_lines: Counter[str] = field(default_factory=Counter)
     customer_days: Days = field(default_factory=dict)
     device_days: Days = field(default_factory=dict)
     billed: dict[str, str] = field(default_factory=dict)
 
+    @cached_property
     def device_units(self) -> Counter[str]:
-        """Return the units of each device in the month."""
+        """The units of each device in the month."""
         units: Counter[str] = Counter()
         for (device, _), sums in self.device_days.items():
             units[device] += sums.units
         return units
+
+    @cached_property
+    def customer_table(self) -> pa.Table:
+        return table_of(self.customer_days)
+
+    @cached_property
+    def device_table(self) -> pa.Table:
+        return table_of(self.device_days)
+
+
+def table_of(days: Days) -> pa.Table:
+    """Return sums as a table of :data:`DAYS`, in the order of :data:`DAY_ORDER`."""
+    columns = [*zip(*days, strict=True), *zip(*days.values(), strict=True)]
+    return pa.table(columns, schema=DAYS).sort_by(DAY_ORDER)
 
 
 def draw_shape(seed: int) -> Shape:
@@ -132,8 +156,10 @@ def write_log(shape: Shape, events: int, file: Path) -> Answers:
                 days[cell] = days[cell].plus(sums) if cell in days else sums
 
             if event[shape.duration] < 0:
-                answers.untimed_lines += times
-            elif event[shape.customer] == shape.large:
+                answers.untimed_lines[day] += times
+                continue
+            answers.quick_events += event[shape.duration] <= MAX_QUICK_DURATION
+            if event[shape.customer] == shape.large:
                 answers.billed[event[shape.id]] = event[shape.user]
     return answers
 
@@ -175,7 +201,7 @@ def _events(shape: Shape, count: int) -> Iterator[tuple[str, dict[str, Any]]]:
             shape.user: f"u{random.randrange(count // 2 + 1)}@example.com",
             shape.units: random.randint(1, 9_000),
             shape.price: random.randint(1, 500_000) / 10**shape.price_scale,
-            shape.duration: -1 if random.random() < _UNTIMED else random.randrange(2_000),
+            shape.duration: -1 if number % _UNTIMED_EVERY == _UNTIMED_EVERY // 2 else random.randrange(2_000),
         }
         for name in shape.remarks:
             event[name] = f"{random.choice(_REMARKS)} #{random.randrange(100_000)}"

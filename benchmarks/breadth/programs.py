@@ -7,11 +7,13 @@ from __future__ import annotations
 
 import csv
 import json
+import os
 import sqlite3
 import sys
 import time
 from importlib import import_module
 from pathlib import Path
+from typing import Any
 
 
 def duckdb_days(packages: str, file: str, shape_json: str, output: str) -> None:
@@ -88,8 +90,23 @@ def client(pipeline: str, directory: str, method: str, keywords_json: str) -> No
     from surecount import Client
 
     returned = getattr(Client(pipeline, directory=directory), method)(**json.loads(keywords_json))
-    cpu_s = time.process_time()
-    sys.stdout.buffer.write(orjson.dumps({"cpu_s": cpu_s, "returned": getattr(returned, "rows", returned)}))
+    printed = {"cpu_s": sum(os.times()[:4]), "returned": returned}
+    sys.stdout.buffer.write(orjson.dumps(printed, default=_as_json, option=orjson.OPT_PASSTHROUGH_DATACLASS))
+
+
+def check(pipeline: str) -> None:
+    """Validate a pipeline file."""
+    import surecount
+
+    surecount.check(pipeline)
+
+
+def _as_json(outcome: Any) -> object:
+    if hasattr(outcome, "taken"):  # of a void, whose `to_dict` needs more
+        return {"taken": outcome.taken}
+    if hasattr(outcome, "to_dict"):
+        return outcome.to_dict()
+    return getattr(outcome, "__dict__", None) or str(outcome)
 
 
 if __name__ == "__main__":

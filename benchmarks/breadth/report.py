@@ -53,7 +53,7 @@ def cells(case: Case, size: int, own: Sizes, of_baseline: Sizes | None) -> list[
             goals[f"MB {case.max_ratio:g} ×"] = large.peak_mb <= case.max_ratio * baseline.peak_mb
 
     if case.max_record_ms:
-        # The larger test case has a tenth of ten times the size.
+        # Such a case has a tenth of the sizes.
         record_ms = large.cpu_s * 1000 / size
         ratio = f"{record_ms:.3f} ms a record"
         without_start = f"{own.added_s * 1000 / (0.9 * size):.3f} ms"
@@ -68,4 +68,5 @@ def cells(case: Case, size: int, own: Sizes, of_baseline: Sizes | None) -> list[
     verdicts = [f"{goal}: {'met' if is_met else '**missed**'}" for goal, is_met in goals.items()]
     figures = [text for cost in (small, large) for text in (f"{cost.cpu_s:.2f}", f"{cost.peak_mb:,.0f}")]
     growths = f"{growth:.1f}; MB {memory_growth:.1f}"
-    return [case.program.title, *figures, growths, beside, ratio, without_start, "; ".join(verdicts)]
+    title = case.program.title + (" (a tenth)" if case.is_tenth else "")
+    return [title, *figures, growths, beside, ratio, without_start, "; ".join(verdicts)]

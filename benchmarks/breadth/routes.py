@@ -1,34 +1,31 @@
-"""Checked requests to each HTTP route. Each function starts a server, and returns its cost without that start."""
+"""Checked requests to each route of the view. Each function starts a server, whose start is not in the cost."""
 
 from __future__ import annotations
 
-import shutil
 from collections.abc import Iterator
 from contextlib import contextmanager
-from itertools import batched, islice
+from itertools import islice
 from pathlib import Path
 
 import orjson
+import pyarrow as pa
+import pyarrow.compute as pc
 
-from benchmarks.breadth import checks
+from benchmarks.breadth import checks, life
 from benchmarks.breadth.costs import Cost, Server, serving
-from benchmarks.breadth.log import BEGIN, END, Days
+from benchmarks.breadth.log import BEGIN
 from benchmarks.breadth.workload import AGGREGATE, PERIOD, Workload
-from surecount._util.waiting import wait_until
-from surecount.cluster.kafka import topics
-from surecount.model import config
 
 PAGES = 50
 KEYS = 100
 _PAGE_ROWS = 300
-_REQUEST_LINES = 1_000
-_SEND_S = 600
 _ROWS = f"/v1/{AGGREGATE}"
+_DAY: dict[str, object] = {"from": BEGIN.date(), "to": BEGIN.replace(day=2).date()}
 
 
 def pages(work: Workload) -> Cost:
     """Page through the totals of the devices. After the last page, it begins again."""
-    expected = work.answers.device_units()
+    expected = work.answers.device_units
     first: dict[str, object] = {"group_by": work.shape.device, "limit": _PAGE_ROWS}
     question = first
     unlisted = dict(expected)
@@ -36,7 +33,7 @@ def pages(work: Workload) -> Cost:
         for _ in range(PAGES):
             page = orjson.loads(server.ask(_ROWS, question))
             checks.equal("rows of a page", len(page["rows"]), min(_PAGE_ROWS, len(unlisted)))
-            for row in checks.flat(page["rows"]):
+            for row in checks.flat(page["rows"]).to_pylist():
                 checks.equal("units", row[work.shape.units], unlisted.pop(str(row[work.shape.device]), None))
             if unlisted:
                 question = first | {"after": page["next"]}
@@ -48,14 +45,11 @@ def pages(work: Workload) -> Cost:
 
 def keys(work: Workload) -> Cost:
     """Ask for the days of one device after another."""
-    expected: dict[str, Days] = {device: {} for device in islice(work.answers.device_units(), KEYS)}
-    for (device, day), sums in work.answers.device_days.items():
-        if device in expected:
-            expected[device][device, day] = sums
     with _view(work, work.viewed) as server:
-        for device, days in expected.items():
+        for device in islice(work.answers.device_units, KEYS):
             answer = orjson.loads(server.ask(_ROWS, {"key": f"{work.shape.device}={device}"}))
-            checks.days(checks.flat(answer["rows"]), work.shape, work.shape.device, days)
+            expected = work.answers.device_table.filter(pc.field("key") == device)
+            checks.days(checks.flat(answer["rows"]), work.shape, work.shape.device, expected)
         return server.cost()
 
 
@@ -71,46 +65,59 @@ def top_of_period(work: Workload) -> Cost:
 
 def csv_of_day(work: Workload) -> Cost:
     """One day, since a download has at most 100,000 rows."""
-    day = BEGIN.date().isoformat()
     with _view(work, work.viewed) as server:
-        work.output.write_bytes(server.ask(f"{_ROWS}/csv", {"from": day, "to": BEGIN.replace(day=2).date()}))
+        work.output.write_bytes(server.ask(f"{_ROWS}/csv", _DAY))
         cost = server.cost()
-    expected = {cell: sums for cell, sums in work.answers.device_days.items() if cell[1] == day}
-    checks.days(checks.csv_rows(work.output), work.shape, work.shape.device, expected)
+    checks.days(checks.csv_rows(work.output), work.shape, work.shape.device, _first_day(work))
     return cost
 
 
-def explain(work: Workload) -> Cost:
-    question = {"key": f"{work.shape.customer}={work.shape.large}", "from": BEGIN.date(), "to": END.date()}
-    work.on_stack("view", work.bills, "--once")
-    with _view(work, work.bills) as server:
-        answer = server.ask(f"{_ROWS}/explain", question)
+def explain_day(work: Workload) -> Cost:
+    """One day, since the route has a time limit."""
+    with _view(work, work.viewed) as server:
+        answer = orjson.loads(server.ask(f"{_ROWS}/explain", _DAY))
         cost = server.cost()
-    checks.explanation(work, orjson.loads(answer), has_all_records=False)
+    expected = "adds_up", pc.sum(_first_day(work)["count"]).as_py()
+    checks.equal("verdict and count", (answer["verdict"], answer["listed"]["count"]), expected)
     return cost
 
 
-def spool(work: Workload) -> Cost:
-    """Post the log in batches. The cost ends when the spool has sent all of it to Kafka."""
-    file = work.unused_pipeline()
-    pipeline = config.load(file)
-    topics.ensure_source(pipeline, 1)
-    folder = work.folder / file.stem
+def search_keys(work: Workload) -> Cost:
+    device = next(iter(work.answers.device_units))
+    with _view(work, work.viewed) as server:
+        best = orjson.loads(server.ask("/v1/keys.json", {"text": device}))["keys"][0]
+        checks.equal("the best match", (str(best["value"]), best["match"]), (device, "equal"))
+        return server.cost()
 
-    def is_sent() -> bool:
-        [(_, end)] = topics.offsets(pipeline.kafka, [pipeline.name]).values()
-        return end >= work.answers.lines
 
-    with serving(["spool", "run", file, "--dir", folder], work.folder) as server, work.jsonl.open("rb") as lines:
-        server.session.headers["Content-Type"] = "application/x-ndjson"
-        server.begin()
-        for batch in batched(lines, _REQUEST_LINES, strict=False):
-            server.ask("/events", body=b"".join(batch))
-        wait_until(is_sent, _SEND_S, "the spool", 0.25)
+def overview(work: Workload) -> Cost:
+    """What a browser asks before it shows numbers, and the description of the API."""
+    _ = work.viewed
+    with _view(work, work.closed) as server:
+        checks.equal("is a page", b"<html" in server.ask("/"), True)
+        checks.equal("has the rows", _ROWS in orjson.loads(server.ask("/v1/openapi.json"))["paths"], True)
+        periods = orjson.loads(server.ask("/v1/periods.json"))["periods"]
+        checks.equal("periods", [period["name"] for period in periods], [PERIOD])
+        books = orjson.loads(server.ask("/v1"))["books"]
+        checks.equal("counted events", sum(row["count"] for row in books), work.events)
+        return server.cost()
+
+
+def corrections(work: Workload) -> Cost:
+    """A page of the replayed and recounted events."""
+    life.update_view(work)
+    with _view(work, work.changing) as server:
+        rows = orjson.loads(server.ask(f"{_ROWS}/corrections"))["rows"]
         cost = server.cost()
-    checks.topic(work, file.stem)
-    shutil.rmtree(folder)
+    checks.equal("has rows", bool(rows), True)
+    for row in rows:
+        whole = work.answers.device_days[str(row["key"][work.shape.device]), row["start"][:10]]
+        checks.equal("is a part of its window", 0 < row["count"] <= whole.events, True)
     return cost
+
+
+def _first_day(work: Workload) -> pa.Table:
+    return work.answers.device_table.filter(pc.field("day") == BEGIN.date().isoformat())
 
 
 @contextmanager

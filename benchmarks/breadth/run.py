@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import tempfile
+import time
 from collections.abc import Sequence
+from functools import cache
 from itertools import product
 from pathlib import Path
 from statistics import median
 
 from benchmarks.breadth import report
-from benchmarks.breadth.cases import CASES, Case, Program
+from benchmarks.breadth.cases import CASES, GOALS, Case, Program
 from benchmarks.breadth.costs import Cost
 from benchmarks.breadth.log import draw_shape
 from benchmarks.breadth.workload import Workload
@@ -20,36 +22,52 @@ from surecount.errors import SurecountError
 
 type Measured = dict[tuple[Program, Workload], list[Cost]]
 
+_SLOTS = 4
+"""Both sizes of ``life.py`` run at once, in the end each with two subtasks."""
+
 
 def run(session: Session, only: Sequence[str], size: int, rounds: int, seed: int) -> None:
     """Print the table of the cases in ``only``, or of all. A stack starts only if a case needs one.
 
-    A case that fails or answers wrongly gets no row. The others still run, and then SurecountError is raised.
+    Only the cases of ``GOALS`` take several ``rounds``. A case that fails or answers wrongly gets no row. The others
+    still run, and then SurecountError is raised.
     """
     check_names(only, CASES)
     shape = draw_shape(seed)
     err.print(str(shape), soft_wrap=True)
+    began = time.monotonic()
     measured: Measured = {}
     failed = []
     with tempfile.TemporaryDirectory(prefix="surecount-breadth-") as folder:
-        small = Workload(shape, size, Path(folder, "small"), lambda: session.stage(1))
-        large = Workload(shape, 10 * size, Path(folder, "large"), lambda: session.stage(1))
+
+        @cache
+        def workload(events: int) -> Workload:
+            return Workload(shape, events, Path(folder, str(events)), lambda: session.stage(_SLOTS))
+
         out.print(markdown(report.heads(seed, size), []), soft_wrap=True, end="")
-        for name in only or CASES:
+        for name, case in CASES.items():
+            if only and name not in only:
+                continue
+            err.print(f"after {time.monotonic() - began:.0f} s: {name}")
+            events = size // 10 if case.is_tenth else size
             try:
-                cells = _measure(CASES[name], small, large, rounds, measured)
-            except SurecountError as error:
-                err.print(f"{name}: {error}", soft_wrap=True)
+                sizes = _measure(
+                    case, workload(events), workload(10 * events), rounds if name in GOALS else 1, measured
+                )
+            except Exception as error:  # noqa: BLE001  # an answer of another form must not end a long run
+                err.print(f"{name}: {type(error).__name__}: {error}", soft_wrap=True, markup=False)
                 failed.append(name)
                 continue
-            out.print(f"| {' | '.join(cells)} |", soft_wrap=True)
+            out.print(f"| {' | '.join(report.cells(case, size, *sizes))} |", soft_wrap=True)
     if failed:
         again = f"--seed {seed} --size {size} --only {failed[0]}"
         raise SurecountError(f"failed: {', '.join(failed)}", f"repeat the first with {again}", exit_code=1)
 
 
-def _measure(case: Case, small: Workload, large: Workload, rounds: int, measured: Measured) -> list[str]:
-    """The runs of a case alternate. Those that an earlier case has made are not repeated."""
+def _measure(
+    case: Case, small: Workload, large: Workload, rounds: int, measured: Measured
+) -> tuple[report.Sizes, report.Sizes | None]:
+    """The costs of a case and of its baseline. Their runs alternate, and those of an earlier case are not repeated."""
     programs = [case.baseline, case.program] if case.baseline else [case.program]
     for _, work, program in product(range(rounds), (small, large), programs):
         costs = measured.setdefault((program, work), [])
@@ -59,8 +77,7 @@ def _measure(case: Case, small: Workload, large: Workload, rounds: int, measured
     def medians(program: Program) -> report.Sizes:
         return report.Sizes(_median(measured[program, small]), _median(measured[program, large]))
 
-    of_baseline = medians(case.baseline) if case.baseline else None
-    return report.cells(case, small.events, medians(case.program), of_baseline)
+    return medians(case.program), medians(case.baseline) if case.baseline else None
 
 
 def _median(costs: Sequence[Cost]) -> Cost:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import sys
 import uuid
 from collections.abc import Callable
@@ -20,15 +21,19 @@ from surecount.model import config
 AGGREGATE = "usage"
 PERIOD = "april"
 MONTH = ("--from", log.BEGIN.date().isoformat(), "--to", log.END.date().isoformat())
+MONTH_KEYWORDS = {"since": MONTH[1], "until": MONTH[3]}
+REASON = "a benchmark"
 
 
 class Workload:
-    """A log of ``events``, and two pipelines that read it from one topic.
+    """A log of ``events``, and three pipelines that read it from one topic.
 
     - ``devices`` counts by device and day, so it has almost a row for each event.
     - ``bills`` counts by customer and month, with distinct users, so most events are in one row.
+    - ``changing`` is like ``devices``, but its job keeps running, and ``life.py`` changes its rules.
 
-    ``stage`` starts the stack, or returns the one that runs.
+    The jobs of the first two are stopped, so that no command waits for a checkpoint. ``stage`` starts the stack, or
+    returns the one that runs.
     """
 
     def __init__(self, shape: log.Shape, events: int, folder: Path, stage: Callable[[], Stage]) -> None:
@@ -39,6 +44,8 @@ class Workload:
         self.output = folder / "output"
         """The standard output of the last command."""
         self.jsonl = folder / "log.jsonl"
+        self.setup_costs: dict[str, Cost] = {}
+        """The costs of what has made the pipelines, by command or method."""
         folder.mkdir()
         self.answers = log.write_log(shape, events, self.jsonl)
 
@@ -55,6 +62,12 @@ class Workload:
         command = [sys.executable, "-m", "benchmarks.breadth.programs", name, *arguments]
         return measure(command, self.folder, self.output)
 
+    def call(self, pipeline: Path, method: str, /, **keywords: object) -> tuple[Any, Cost]:
+        """Call a method of ``Client``. Returns its outcome as JSON, and its cost."""
+        cost = self.program("client", pipeline, self.stack_folder, method, json.dumps(keywords, default=str))
+        printed = self.printed()
+        return printed["returned"], cost._replace(cpu_s=printed["cpu_s"])
+
     def printed(self) -> Any:
         """Return the JSON that the last command has printed."""
         return orjson.loads(self.output.read_bytes())
@@ -64,9 +77,9 @@ class Workload:
         return self.stage().stack.directory.absolute()
 
     @cached_property
-    def tenth(self) -> Workload:
-        """A smaller workload, for test cases."""
-        return Workload(self.shape, self.events // 10, self.folder / "tenth", self.stage)
+    def sample(self) -> Workload:
+        """A short log of the same shape."""
+        return Workload(self.shape, 100, self.folder / "sample", self.stage)
 
     @cached_property
     def csv(self) -> Path:
@@ -92,25 +105,40 @@ class Workload:
 
     @cached_property
     def devices(self) -> Path:
-        key = f'{{ field = "{self.shape.device}", type = "{self.shape.device_type}" }}'
-        return self._counted(self._daily(key))
+        file = self._pipeline(_new_name(), self._topic, self._by_device(), self._servers)
+        self.setup_costs["submit"] = self.on_stack("submit", file)
+        catch_up(config.load(file))
+        self.setup_costs["stop"] = self.on_stack("stop", file)
+        return file
 
     @cached_property
     def bills(self) -> Path:
         shape = self.shape
-        return self._counted(f"""
-            [[source.check]]
-            field = "{shape.duration}"
-            type = "int"
-            min = 0
-
+        tables = f"""
+            {self._rejecting_untimed()}
             [[aggregate]]
             name = "{AGGREGATE}"
             key = ["{shape.customer}"]
             sum = ["{shape.units}"]
             distinct = ["{shape.user}"]
             window = "1 month"
-        """)
+        """
+        file = self._pipeline(_new_name(), self._topic, tables, self._servers)
+        _, self.setup_costs["Client.submit"] = self.call(file, "submit")
+        catch_up(config.load(file))
+        _, self.setup_costs["Client.stop"] = self.call(file, "stop")
+        return file
+
+    @cached_property
+    def changing(self) -> Path:
+        """The file of a pipeline that counts only quick events at first. It is not deployed yet."""
+        where = f'where = [{{ field = "{self.shape.duration}", type = "int", max = {log.MAX_QUICK_DURATION} }}]'
+        tables = self._rejecting_untimed() + self._by_device() + where
+        return self._pipeline(_new_name(), self._topic, tables, self._servers)
+
+    def count_all_in_changing(self) -> None:
+        """Give the file of ``changing`` the rules of ``devices``."""
+        self._pipeline(self.changing.stem, self._topic, self._by_device(), self._servers)
 
     @cached_property
     def viewed(self) -> Path:
@@ -121,7 +149,7 @@ class Workload:
     @cached_property
     def closed(self) -> Path:
         """The file of ``devices``, once its month is closed."""
-        self.on_stack("close", self.devices, *MONTH, "--name", PERIOD)
+        self.setup_costs["close"] = self.on_stack("close", self.devices, *MONTH, "--name", PERIOD, "--fresh")
         return self.devices
 
     @cached_property
@@ -137,15 +165,16 @@ class Workload:
     def _servers(self) -> str:
         return self.stage().stack.bootstrap_servers
 
-    def _counted(self, tables: str) -> Path:
-        """A pipeline that has counted the log. Its job is stopped, so that no command waits for a checkpoint."""
-        file = self._pipeline(_new_name(), self._topic, tables, self._servers)
-        self.on_stack("submit", file)
-        try:
-            catch_up(config.load(file))
-        finally:
-            self.on_stack("stop", file)
-        return file
+    def _rejecting_untimed(self) -> str:
+        return f"""
+            [[source.check]]
+            field = "{self.shape.duration}"
+            type = "int"
+            min = 0
+        """
+
+    def _by_device(self) -> str:
+        return self._daily(f'{{ field = "{self.shape.device}", type = "{self.shape.device_type}" }}')
 
     def _for_any_file(self) -> str:
         """The cells of CSV are strings, so this pipeline is lenient."""
