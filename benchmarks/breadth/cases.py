@@ -156,7 +156,7 @@ CASES = GOALS | {
     "client-replay": _tenth("`Client.replay_rejects`, dry run", life.plan_replay),
     "replay": _tenth("`rejects replay`", life.replay),
     "recount": _tenth("`recount`", life.recount),
-    "adjustments": _tenth("`query --adjustments`", life.adjustments),
+    "adjustments": Case(Program("`query --adjustments`", life.adjustments), streams=True, is_tenth=True),
     "client-view": _tenth("`Client.update_view`", life.update_view),
     "http-corrections": _tenth("`/v1/AGGREGATE/corrections`", routes.corrections),
     "publish": _tenth("`view --once`, publishing", life.publish),

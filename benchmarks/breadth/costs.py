@@ -117,7 +117,9 @@ def serving(arguments: Sequence[object], folder: Path) -> Iterator[Server]:
 
 
 def _environment() -> dict[str, str]:
-    return {**os.environ, "PYTHONPATH": str(PROJECT)}
+    environment = {**os.environ, "PYTHONPATH": str(PROJECT)}
+    environment.pop("PYTHONDONTWRITEBYTECODE", None)  # an installed package is not compiled at each start
+    return environment
 
 
 def _megabytes(kib: str) -> float:

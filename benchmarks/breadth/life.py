@@ -218,7 +218,7 @@ def publish(work: Workload) -> Cost:
     topic = f"{work.changing.stem}.published"
     file = work.folder / "publishing.toml"
     text = work.changing.read_text(encoding="utf-8")
-    file.write_text(f'view.store = "publishing.db"\n{text}\npublish = "{topic}"\n', encoding="utf-8")
+    file.write_text(f'view.store = "sqlite:///publishing.db"\n{text}\npublish = "{topic}"\n', encoding="utf-8")
     cost = work.on_stack("view", file, "--once")
 
     newest = {}
@@ -243,7 +243,7 @@ def rebuild(work: Workload) -> Cost:
 def void(work: Workload) -> Cost:
     event_id = next(checks.json_lines(work.jsonl))[work.shape.id]
     voided, cost = work.call(_running(work), "void", ids=[event_id], reason=REASON)
-    checks.equal("voided events", voided["taken"], 1)
+    checks.equal("voided events", voided["taken"], [1])
     return cost
 
 

@@ -102,8 +102,8 @@ def check(pipeline: str) -> None:
 
 
 def _as_json(outcome: Any) -> object:
-    if hasattr(outcome, "taken"):  # of a void, whose `to_dict` needs more
-        return {"taken": outcome.taken}
+    if hasattr(outcome, "may_stay"):  # of a void, whose `to_dict` needs the pipeline
+        return {"taken": [len(entry.taken) for entry in outcome.entries]}
     if hasattr(outcome, "to_dict"):
         return outcome.to_dict()
     return getattr(outcome, "__dict__", None) or str(outcome)

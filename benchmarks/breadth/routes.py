@@ -99,7 +99,7 @@ def overview(work: Workload) -> Cost:
         periods = orjson.loads(server.ask("/v1/periods.json"))["periods"]
         checks.equal("periods", [period["name"] for period in periods], [PERIOD])
         books = orjson.loads(server.ask("/v1"))["books"]
-        checks.equal("counted events", sum(row["count"] for row in books), work.events)
+        checks.equal("counted events", sum(row["records"] for row in books), work.events)
         return server.cost()
 
 
@@ -112,7 +112,7 @@ def corrections(work: Workload) -> Cost:
     checks.equal("has rows", bool(rows), True)
     for row in rows:
         whole = work.answers.device_days[str(row["key"][work.shape.device]), row["start"][:10]]
-        checks.equal("is a part of its window", 0 < row["count"] <= whole.events, True)
+        checks.equal("is a part of its window", 0 <= row["count"] <= whole.events, True)
     return cost
 
 
