@@ -9,9 +9,11 @@ from pathlib import Path
 import typer
 
 from surecount.answers.view import period_adjustments
+from surecount.answers.view.period_adjustments import ListedAdjustments
 from surecount.answers.view.period_answers import Adjustments, PeriodAnswer
 from surecount.answers.view.queries import Query
-from surecount.cli.console import err, out, print_json
+from surecount.answers.view.row_files import json_text
+from surecount.cli.console import err, out
 from surecount.cli.notes import print_note
 from surecount.cli.rows import print_csv, print_table
 from surecount.errors import SurecountError
@@ -30,15 +32,15 @@ def import_functions(file: Path, pipeline: Pipeline) -> None:
             check_decode(file, pipeline)
 
 
-def print_adjustments(asked: Query, answer: PeriodAnswer, *, as_json: bool, as_csv: bool, verbatim: bool) -> None:
+def print_adjustments(asked: Query, listed: ListedAdjustments, *, as_json: bool, as_csv: bool, verbatim: bool) -> None:
     """Print what came since a period was closed."""
-    assert isinstance(answer, Adjustments)
+    answer = listed.answer
     if as_json:
-        print_json(answer.to_dict())
+        sys.stdout.writelines(json_text(answer.to_dict(), listed.rows()))
     elif as_csv:
-        print_csv(*period_adjustments.sheet(asked, answer), verbatim=verbatim)
+        print_csv(*period_adjustments.sheet(asked, listed), verbatim=verbatim)
     else:
-        print_table(*period_adjustments.table(asked, answer))
+        print_table(*period_adjustments.table(asked, listed))
         out.print()
         for label, totals in answer.totals.items():
             out.print(f"{label:<12} {numbers_of(totals) if totals else 'unknown'}", soft_wrap=True)

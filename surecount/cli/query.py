@@ -121,12 +121,13 @@ def query(
         asked = periods.parse(period, aggregate, **texts)
         wanted = replace(asked, limit=_NO_LIMIT) if is_whole else asked
         if adjustments:
-            frozen = periods.ask(period, wanted, adjustments=True)
-            period_query.print_adjustments(asked, frozen, as_json=as_json, as_csv=as_csv, verbatim=verbatim)
-        else:
-            with closing(output_of(asked)) as output:
-                frozen = periods.ask(period, wanted, into=output.write)
-                output.print(frozen.to_dict())
+            with periods.adjustments(period, wanted) as listed:
+                period_query.print_adjustments(asked, listed, as_json=as_json, as_csv=as_csv, verbatim=verbatim)
+            period_query.print_notes(asked, listed.answer, as_json=as_json)
+            return
+        with closing(output_of(asked)) as output:
+            frozen = periods.ask(period, wanted, into=output.write)
+            output.print(frozen.to_dict())
         period_query.print_notes(asked, frozen, as_json=as_json)
         return
     for path in places.sqlite_files(loaded):

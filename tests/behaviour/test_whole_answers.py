@@ -5,6 +5,8 @@ import json
 import pytest
 
 from surecount import Client, SurecountError
+from surecount._util.sorting import Sorted
+from surecount.answers.view import period_adjustments, row_files
 from surecount.cluster.kafka.admin import Admin
 from surecount.errors import DeniedError
 from surecount.history.journal import reading
@@ -66,6 +68,23 @@ def test_a_cut_list_of_adjustments_is_never_complete(owner):
     for page in (first, rest, client_of(owner).query("monthly", period="jan", adjustments=True, limit=5).to_dict()):
         assert (page["complete"], page["doubts"], page["totals"]) == (False, ["cut"], whole["totals"])
         assert "the list is cut" in page["notes"][0]
+
+
+def test_adjustments_are_the_same_from_temporary_files(owner, monkeypatch):
+    owner.skip_to("2025-02-03")
+    owner.close()
+    send_many(owner)
+    forms = [("--json",), ("--csv",), (), ("--json", "--limit", MANY)]
+    from_memory = [owner.command(*LATER, *form) for form in forms]
+    assert owner.ask(*LATER) == client_of(owner).query("monthly", period="jan", adjustments=True).to_dict()
+
+    spilled_rows = []
+    spill = Sorted._spill
+    monkeypatch.setattr(Sorted, "_spill", lambda rows: (spilled_rows.append(len(rows._rows)), spill(rows)))
+    monkeypatch.setattr(period_adjustments, "_MEMORY_BYTES", 5_000)
+    monkeypatch.setattr(row_files, "_ROWS_AT_ONCE", 7)
+    assert [owner.command(*LATER, *form) for form in forms] == from_memory
+    assert 0 < max(spilled_rows) < MANY // 10
 
 
 def test_json_and_python_have_all_rejects(owner):

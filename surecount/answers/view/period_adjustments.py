@@ -6,14 +6,18 @@ from the view where Kafka has deleted them.
 
 from __future__ import annotations
 
+import pickle
 import re
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from contextlib import closing
+from contextlib import ExitStack, closing
 from dataclasses import dataclass, field, replace
+from functools import partial
 from hashlib import sha256
-from typing import Any
+from itertools import islice
+from typing import Any, NamedTuple
 
+from surecount._util.sorting import Sorted
 from surecount._util.spreadsheet import Cell
 from surecount.answers.view import period_doubts, period_source
 from surecount.answers.view.database import UnavailableError
@@ -23,7 +27,7 @@ from surecount.answers.view.period_doubts import ListDoubt, Marks
 from surecount.answers.view.period_store import key_of, read_for
 from surecount.answers.view.places import stores_of
 from surecount.answers.view.queries import BadQueryError, Query
-from surecount.answers.view.snapshots import Answer, Range
+from surecount.answers.view.snapshots import Range
 from surecount.answers.view.spans import local_time
 from surecount.cluster.kafka.partition import named
 from surecount.cluster.kafka.reader import NoAnswerError
@@ -51,16 +55,24 @@ Place = tuple[int, int, int, int]
 
 CAUSE_HEADS = ("cause", "reason", "at", "replaced", "id")
 
-_SLACK = 10_000
+_MEMORY_BYTES = 16 << 20
 _REPLACED = [name for name, kind in KINDS.items() if not kind.is_additive]
 
 
+class ListedAdjustments(NamedTuple):
+    """An answer without its rows. Each call of ``rows`` reads them again, in constant memory."""
+
+    answer: Adjustments
+    rows: Callable[[], Iterator[Row]]
+
+
 def read_adjustments(
-    pipeline: Pipeline, close: Close, query: Query, journal: Callable[[], Journal], *, searches: bool = True
-) -> Adjustments:
+    pipeline: Pipeline, close: Close, query: Query, journal: Callable[[], Journal], files: ExitStack, *, searches: bool
+) -> ListedAdjustments:
     """The corrections of a question's windows since a period was closed. Raises BadQueryError and SurecountError.
 
-    Unless it ``searches`` the source topics, a reject is open even if another record of its event counts.
+    The rows can be read until ``files`` is closed. Unless it ``searches`` the source topics, a reject is open even if
+    another record of its event counts.
     """
     if query.is_grouped or query.order:
         raise BadQueryError("adjustments are listed one by one", "ask without grouping and order; their totals follow")
@@ -74,7 +86,8 @@ def read_adjustments(
     else:
         pipeline = of_generation(pipeline, seen, None)
     switch = seen.switch if close.generation < seen.current else None
-    since, listing = later.since(pipeline, switch or close), _Listing(query, _place(query.after), pipeline.generation)
+    since = later.since(pipeline, switch or close)
+    listing = _Listing(query, _place(query.after), pipeline.generation, files)
     remarks = [*continuous.remarks(seen, close, span.aggregate)]
     if since.is_another:
         problem = problem or (
@@ -108,18 +121,23 @@ def read_adjustments(
     # Read last, so that it has the entry of each adjustment.
     newest = journal()
     if newest.current != seen.current:  # the old generation may have written rows that the switch has not kept
-        return read_adjustments(pipeline, close, query, journal, searches=searches)
-    page, more = listing.page({entry.id: format_ms(entry.at) for entry in newest.entries})
-    doubts += [*of_rejects, *period_doubts.of_cut(len(page), listing.totals.rows)]
+        return read_adjustments(pipeline, close, query, journal, files, searches=searches)
+    page = partial(listing.page, {entry.id: format_ms(entry.at) for entry in newest.entries})
+    count, more = listing.page_end()
+    doubts += [*of_rejects, *period_doubts.of_cut(count, listing.totals.rows)]
     remarks += [doubt.note for doubt in doubts]
-    version = sha256(repr((close.digest, page, more, totals, remarks)).encode()).hexdigest()[:16]
+    digest = sha256(repr((close.digest, more, totals, remarks)).encode())
+    for row in page():
+        digest.update(repr(row).encode())
+    version = digest.hexdigest()[:16]
     positions = {named(at): end for at, (_, end) in sorted(since.kept.items())}
-    return Adjustments(
-        page, replace(as_of(close), complete_until=None, positions=positions, version=version), more,
+    answer = Adjustments(
+        [], replace(as_of(close), complete_until=None, positions=positions, version=version), more,
         Range(format_ms(span.begin), format_ms(span.end)), query.zone_name,
         close=close, totals=totals, remarks=tuple(remarks), rejects=dict(sorted(rejects.items())),
         doubts=tuple(dict.fromkeys(doubt.code for doubt in doubts)),
     )  # fmt: skip
+    return ListedAdjustments(answer, page)
 
 
 def _rejects(
@@ -140,18 +158,20 @@ def _rejects(
 
 @dataclass
 class _Listing:
-    """Adds up all rows of a question, and keeps those of one page."""
+    """Adds up all rows of a question, and sorts those behind its position. Many wait in temporary files."""
 
     query: Query
     after: Place | None
     generation: int
+    files: ExitStack
     totals: Totals = field(init=False)
     marks: Marks = field(init=False)
-    _rows: list[tuple[Place, Row]] = field(init=False, default_factory=list)
+    _rows: Sorted[tuple[Place, int, bytes]] = field(init=False)
 
     def __post_init__(self) -> None:
         self.totals = Totals(self.query.aggregate)
         self.marks = Marks(self.query.aggregate)
+        self._rows = self.files.enter_context(Sorted(_MEMORY_BYTES))
 
     def add(self, row: Row, generation: int) -> None:
         if not _has_key(self.query, row["key"]):
@@ -161,20 +181,24 @@ class _Listing:
         if generation == self.generation:  # its switch has replaced the measures of earlier ones
             self.marks.add(row)
         if self.after is None or place > self.after:
-            self._rows.append((place, row))
-            if len(self._rows) > 2 * self.query.limit + _SLACK:
-                self._shorten()
+            # The row's number keeps rows of the same place in their order.
+            self._rows.extend([(place, self.totals.rows, pickle.dumps(row))])
 
-    def page(self, times: Mapping[str, str]) -> tuple[list[Row], str | None]:
-        """The rows, and the position of the next page. ``times`` are those of the journal's entries."""
-        self._shorten()
-        shown = self._rows[: self.query.limit]
-        more = "_".join(map(str, shown[-1][0])) if len(shown) < len(self._rows) else None
-        return [_listed(row, times) for _, row in shown], more
+    def page(self, times: Mapping[str, str]) -> Iterator[Row]:
+        """The rows of the page. ``times`` are those of the journal's entries."""
+        for _, _, pickled in islice(self._rows, self.query.limit):
+            yield _listed(pickle.loads(pickled), times)  # only this object has the files
 
-    def _shorten(self) -> None:
-        self._rows.sort(key=lambda item: item[0])
-        del self._rows[self.query.limit + 1 :]
+    def page_end(self) -> tuple[int, str | None]:
+        """The number of the page's rows, and the position of the next page."""
+        count = 0
+        position = None
+        for place, _, _ in self._rows:
+            if count == self.query.limit:
+                return count, position and "_".join(map(str, position))
+            count += 1
+            position = place
+        return count, None
 
 
 def _has_key(query: Query, key: Mapping[str, Any]) -> bool:
@@ -203,7 +227,7 @@ def _from_view(pipeline: Pipeline, span: Span, since: later.Since, empty: _Listi
     """Read the deleted offsets from the database that has most of them. Says why it does not have all."""
     best, problems = empty, []
     for store, setting in stores_of(pipeline).items():
-        listing = _Listing(empty.query, empty.after, empty.generation)
+        listing = _Listing(empty.query, empty.after, empty.generation, empty.files)
         try:
             with period_source.opened(pipeline.name, setting) as source:
                 if not has_read(source, pipeline.topics.corrections, since.topic_id):
@@ -267,13 +291,13 @@ def _numbers(totals: Totals) -> dict[str, Any]:
     return {"count": totals.count, "sum": totals.to_dict()["sum"]}
 
 
-def sheet(query: Query, answer: Answer) -> tuple[list[str], Iterable[list[Cell]]]:
+def sheet(query: Query, listed: ListedAdjustments) -> tuple[list[str], Iterable[list[Cell]]]:
     """The heads and the cells of adjustments in CSV."""
-    keys, sums = [field.name for field in query.aggregate.key], sums_in(query, answer)
+    keys, sums = [field.name for field in query.aggregate.key], sums_in(query, listed)
     heads = ["start", "end", *(f"key.{name}" for name in keys), "count", *(f"sum.{name}" for name in sums)]
 
     def cells() -> Iterator[list[Cell]]:
-        for row in answer.rows:
+        for row in listed.rows():
             numbers = [row["count"], *map(row["sum"].get, sums)]
             yield [row["start"], row["end"], *row["key"].values(), *numbers, *cause_cells(row)]
 
@@ -285,9 +309,9 @@ def cause_cells(row: Row) -> list[Cell]:
     return [cause_of(row), row.get("adjustment", {}).get("reason"), row["at"], _replaced(row) or None, row["id"]]
 
 
-def table(query: Query, answer: Answer) -> tuple[list[str], list[str], list[list[Cell]]]:
+def table(query: Query, listed: ListedAdjustments) -> tuple[list[str], list[str], list[list[Cell]]]:
     """The heads of texts, the heads of numbers, and the cells of adjustments for people."""
-    sums, has_replaced = sums_in(query, answer), any(map(_replaced, answer.rows))
+    sums, has_replaced = sums_in(query, listed), any(map(_replaced, listed.rows()))
     texts = ["start", *(field.name for field in query.aggregate.key), "cause", "reason", "at"]
     cells: list[list[Cell]] = [
         [
@@ -296,14 +320,14 @@ def table(query: Query, answer: Answer) -> tuple[list[str], list[str], list[list
             local_time(f"{row['at'][:19]}Z", query.zone_name) if row["at"] else "-",
             *([_replaced(row) or "-"] if has_replaced else []), row["count"], *map(row["sum"].get, sums),
         ]
-        for row in answer.rows
+        for row in listed.rows()
     ]  # fmt: skip
     return [*texts, *(["replaced"] if has_replaced else [])], ["count", *sums], cells
 
 
-def sums_in(query: Query, answer: Answer) -> list[str]:
+def sums_in(query: Query, listed: ListedAdjustments) -> list[str]:
     """The names of the period's sums, and those that an upgrade has added since."""
-    later_ones = (name for row in answer.rows for name in row["sum"])
+    later_ones = (name for row in listed.rows() for name in row["sum"])
     return [*dict.fromkeys([*(field.name for field in query.aggregate.sums), *later_ones])]
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Iterator
-from contextlib import closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from dataclasses import replace
 from typing import Any
 
@@ -13,7 +13,7 @@ from surecount._util.wording import plural
 from surecount.answers.view import queries
 from surecount.answers.view.answers import Answers
 from surecount.answers.view.database import UnavailableError
-from surecount.answers.view.period_adjustments import read_adjustments
+from surecount.answers.view.period_adjustments import ListedAdjustments, read_adjustments
 from surecount.answers.view.period_answers import PeriodAnswer, as_of
 from surecount.answers.view.period_store import Loaded, lines_of, read_for
 from surecount.answers.view.queries import BadQueryError, Query
@@ -96,12 +96,11 @@ class Periods:
 
         ``into`` is as for :meth:`Answers.ask`. It gets no adjustments.
         """
-        if adjustments and query.at_least:
-            raise BadQueryError("at least: adjustments are differences, not totals", "ask without one of them")
+        if adjustments:
+            with self.adjustments(name, query) as listed:
+                return replace(listed.answer, rows=[*listed.rows()])
         close = self.period(name)
         with _from_kafka():
-            if adjustments:
-                return read_adjustments(self._pipeline, close, query, self._read, searches=not self._keeps)
             if query.aggregate.name not in close.aggregates:
                 hint = "a recount has added it since: ask for the period's adjustments"
                 raise BadQueryError(f"period {name} lacks {query.aggregate.name!r}", hint)
@@ -115,6 +114,17 @@ class Periods:
         return PeriodAnswer(
             answer.rows, as_of(close), answer.next, answer.covers, answer.zone, _streamed=streamed, close=close
         )
+
+    @contextmanager
+    def adjustments(self, name: str, query: Query) -> Iterator[ListedAdjustments]:
+        """List what came since a period was closed, with the rows in temporary files. Raises SurecountError."""
+        if query.at_least:
+            raise BadQueryError("at least: adjustments are differences, not totals", "ask without one of them")
+        close = self.period(name)
+        with ExitStack() as files:
+            with _from_kafka():
+                listed = read_adjustments(self._pipeline, close, query, self._read, files, searches=not self._keeps)
+            yield listed
 
     def _is_recounted(self, close: Close, aggregate: str) -> bool:
         """Whether an aggregate of the pipeline file was recounted in a period since it was closed."""

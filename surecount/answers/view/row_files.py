@@ -9,17 +9,19 @@ import json
 import marshal
 import tempfile
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from itertools import batched
 from typing import Any
 
 from surecount._util.spreadsheet import csv_cells, csv_line
 from surecount.answers.view.entries import PARTIAL
 from surecount.answers.view.queries import Query
-from surecount.answers.view.row_batches import RowBatch
+from surecount.answers.view.row_batches import Row, RowBatch
 from surecount.answers.view.sheets import columns_of
 from surecount.errors import SurecountError
 from surecount.history.outputs.measures import MARKS
 
 _ALL_MARKS = (*MARKS, PARTIAL)
+_ROWS_AT_ONCE = 1_000
 _BEFORE_ROWS, _AFTER_ROWS = '{\n  "rows": [', "\n  ]\n}"
 
 
@@ -108,17 +110,31 @@ class JsonFile(_Waiting):
 
     def write(self, batches: Iterable[RowBatch]) -> None:
         """Take all rows of an answer. Raises SurecountError."""
-        texts = (_indented({"rows": batch.rows}) for batch in batches)
-        self._keep(text.removeprefix(_BEFORE_ROWS).removesuffix(_AFTER_ROWS) for text in texts)
+        self._keep(_json_of(batch.rows) for batch in batches)
 
     def text(self, answer: Mapping[str, Any]) -> Iterator[str]:
         """The JSON of an answer in pieces, with the rows in place of its first member, an empty ``rows``."""
-        yield _BEFORE_ROWS
-        for number, rows in enumerate(self._kept()):
-            yield f",{rows}" if number else rows
-        if self._sizes:
-            yield "\n  "
-        yield _indented(answer).removeprefix(_BEFORE_ROWS) + "\n"
+        return _with_rows(answer, self._kept())
+
+
+def json_text(answer: Mapping[str, Any], rows: Iterable[Row]) -> Iterator[str]:
+    """Like :meth:`JsonFile.text`, for rows that already wait on disk."""
+    return _with_rows(answer, map(_json_of, batched(rows, _ROWS_AT_ONCE, strict=False)))
+
+
+def _json_of(rows: Sequence[Row]) -> str:
+    return _indented({"rows": rows}).removeprefix(_BEFORE_ROWS).removesuffix(_AFTER_ROWS)
+
+
+def _with_rows(answer: Mapping[str, Any], pieces: Iterable[str]) -> Iterator[str]:
+    yield _BEFORE_ROWS
+    has_rows = False
+    for piece in pieces:
+        yield f",{piece}" if has_rows else piece
+        has_rows = True
+    if has_rows:
+        yield "\n  "
+    yield _indented(answer).removeprefix(_BEFORE_ROWS) + "\n"
 
 
 def _indented(content: Mapping[str, Any]) -> str:

@@ -141,7 +141,7 @@ def application(answers: Answers, token_file: Path, about: About = dict, read_hi
         with of_periods.taken():
             query = periods.parse(period, request.path_params["aggregate"], **_texts(request, without))
             if adjustments:
-                return _csv(query, downloads.of_adjustments(partial(periods.ask, period, adjustments=True), query))
+                return _csv(query, downloads.of_adjustments(partial(periods.adjustments, period), query))
             return _csv(query, downloads.of_windows(lambda whole, into: periods.ask(period, whole, into=into), query))
 
     making_files, guarded_download = asyncio.Semaphore(_FILES_AT_ONCE), guarded(download)

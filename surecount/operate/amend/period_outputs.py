@@ -16,6 +16,7 @@ from itertools import compress
 
 from confluent_kafka import Message
 
+from surecount._util.sorting import Sorted
 from surecount.cluster.kafka.ranges import Ranges
 from surecount.engine.fields.times import to_rfc3339
 from surecount.history.journal.entries import Cut
@@ -25,7 +26,6 @@ from surecount.history.periods.bounds import Period
 from surecount.history.periods.plain_rows import PlainBlock, PlainRows
 from surecount.history.periods.rows import Row
 from surecount.model.config import Pipeline
-from surecount.operate.amend.sorting import Sorted
 from surecount.operate.amend.totals import (
     OutputRow,
     Written,

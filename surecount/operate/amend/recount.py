@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from surecount._util import clock
+from surecount._util.sorting import Sorted
 from surecount.answers.explain.taken_in import taken_in
 from surecount.answers.view import places
 from surecount.answers.view.memory import memories_of
@@ -53,7 +54,6 @@ from surecount.operate.amend.recount_input import Input, without_needless
 from surecount.operate.amend.recount_plan import Plan
 from surecount.operate.amend.recount_range import ranges
 from surecount.operate.amend.replays import check_no_replay
-from surecount.operate.amend.sorting import Sorted
 from surecount.operate.amend.totals import cell_of, read_totals
 from surecount.operate.amend.void_request import check_reason
 from surecount.operate.amend.weights import Weights

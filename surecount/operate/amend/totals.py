@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 
 from confluent_kafka import Message
 
+from surecount._util.sorting import Sorted
 from surecount.cluster.kafka import topics
 from surecount.cluster.kafka.partition import TopicPartition
 from surecount.cluster.kafka.reader import offset_of, partition_of, where
@@ -25,7 +26,6 @@ from surecount.history.periods.bounds import shown, zone_of
 from surecount.history.scope import Scope
 from surecount.model.config import Pipeline
 from surecount.model.spec import FOREVER
-from surecount.operate.amend.sorting import Sorted
 
 _HEAD, _KEY, _START, _END = b'{"aggregate":"', b'","key":', b'},"start":"', b'","end":"'
 _COUNT = b'","count":'

@@ -11,6 +11,7 @@ from contextlib import contextmanager, suppress
 from itertools import groupby
 from typing import NamedTuple
 
+from surecount._util.sorting import Sorted
 from surecount.answers.view import period_source, places
 from surecount.answers.view.memory import memories_of
 from surecount.cluster.flink.rest import Flink
@@ -33,7 +34,6 @@ from surecount.history.periods import rows
 from surecount.history.versions import NO_PAST, History
 from surecount.model.config import Pipeline, Store
 from surecount.model.spec import FOREVER
-from surecount.operate.amend.sorting import Sorted
 from surecount.operate.amend.weights import Weights
 from surecount.operate.rebuild.causes import NOTHING, Remembered
 

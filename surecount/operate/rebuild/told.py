@@ -7,6 +7,7 @@ from contextlib import nullcontext, suppress
 from dataclasses import replace
 from itertools import groupby
 
+from surecount._util.sorting import Sorted
 from surecount.answers.view import period_source, places
 from surecount.answers.view.database import UnavailableError
 from surecount.answers.view.period_corrections import Row, cause_of, from_kafka, has_deleted_ones, has_read, with_id
@@ -21,7 +22,6 @@ from surecount.history.periods import later, restated, rows
 from surecount.history.periods.shapes import aggregate_of
 from surecount.model.config import Pipeline
 from surecount.model.spec import FOREVER
-from surecount.operate.amend.sorting import Sorted
 
 _RUN_BYTES = 8 << 20
 _KAFKA, _VIEW = 0, 1

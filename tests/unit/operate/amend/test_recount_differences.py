@@ -11,6 +11,7 @@ from typing import Any
 
 import pytest
 
+from surecount._util.sorting import Sorted
 from surecount.engine.fields.times import to_rfc3339
 from surecount.history.journal.entries import Cut, Digest
 from surecount.history.outputs.merging import Output, merge
@@ -19,7 +20,6 @@ from surecount.history.outputs.totals import Total
 from surecount.model import config
 from surecount.operate.amend.adjustments import Adjustments
 from surecount.operate.amend.recount_differences import Comparison, compare, differs, takes_away
-from surecount.operate.amend.sorting import Sorted
 from surecount.operate.amend.totals import cell_of, grouped
 from tests.support.remainders import left_out
 
