@@ -253,7 +253,6 @@ class _Fields:
     def __init__(self) -> None:
         self.columns: dict[tuple[str, ...], Column] = {}
         self.objects: set[tuple[str, ...]] = set()
-        self._shared: dict[tuple[str, ...], dict[Value, Value]] = {}
 
     def add(self, objects: Iterable[tuple[int, dict[str, Any]]], outer: tuple[str, ...]) -> None:
         """Add objects with their rows. Neighbours that have the same members are turned into columns at once."""
@@ -284,5 +283,4 @@ class _Fields:
                 return
             column = self.columns[parts] = Column(parts)
         column.rows += rows
-        # Equal values share one object. Later passes over the column then find most of them in the CPU's cache.
-        column.values += map(self._shared.setdefault(parts, {}).setdefault, values, values)
+        column.values += values

@@ -102,6 +102,9 @@ class Form:
         size = 0
         with naming(self.name):
             for text in self.convert():
+                if len(text) >= _BATCH_BYTES and parts:  # a join would copy it
+                    yield b"".join(parts)
+                    parts, size = [], 0
                 parts.append(text)
                 size += len(text)
                 if size >= _BATCH_BYTES:

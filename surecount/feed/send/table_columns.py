@@ -28,6 +28,8 @@ _MOST_COLUMNS = 1_000
 _VALUE = r"^(?:-?\d[\d.,]*$|\d+[-/.:]\w+[-/.:]\d[^\n]*$)"
 _MAY_HAVE_A_COMMA = "^[-+]?\\pN+[,. \xa0\u202f][\\pN,. \xa0\u202feE+-]*$"
 
+_QUOTE, _LINE_FEED, _RETURN = b'"\n\r'
+
 _Columns = dict[str, pa.StringArray]
 
 
@@ -35,13 +37,13 @@ _Columns = dict[str, pa.StringArray]
 class ConvertedRows:
     """The first rows of a block as ``json`` lines.
 
-    They had ``lines`` lines, and ``rest`` is the text after them. ``numbers`` are those of each column, without 0.
+    They had ``lines`` lines, and ``rest`` is the text after them. ``numbers`` are those of each column.
     """
 
     json: bytes
     lines: int
     rest: str
-    numbers: list[list[float]]
+    numbers: list[totals.Numbers]
 
 
 class ColumnReader:
@@ -125,6 +127,8 @@ class ColumnReader:
 def _whole_rows(data: bytes, layout: Layout) -> bytes:
     """The whole rows at the start of a block, if they are well formed. Arrow would read over a misplaced quote."""
     data = data[: data.rfind(b"\n") + 1]
+    if _has_simple_quotes(data, layout):
+        return data
     delimiter = f"\\x{ord(layout.delimiter):02x}"
     cell = rf'(?:"(?:[^"\r]|""|\r\n)*"|[^"{delimiter}\r\n][^{delimiter}\r\n]*|)' if layout.has_quotes else r"[^\r]*"
     rows = rf"^(?:{cell}(?:{delimiter}|\r?\n))*$"
@@ -137,6 +141,24 @@ def _whole_rows(data: bytes, layout: Layout) -> bytes:
         quotes -= data.count(b'"', start, end)
         end = start
     return data[:end] if _matches(data[:end], rows) else b""
+
+
+def _has_simple_quotes(data: bytes, layout: Layout) -> bool:
+    """Whether each quote of whole lines encloses a cell or is doubled in one, and each CR is before a line feed.
+
+    That is so in most tables, and is quicker to check than a regular expression.
+    """
+    codes = np.frombuffer(data, np.uint8)
+    if b"\r" in data and (codes[np.flatnonzero(codes == _RETURN) + 1] != _LINE_FEED).any():
+        return False
+    if not layout.has_quotes or b'"' not in data:
+        return True
+    quotes = np.flatnonzero(codes == _QUOTE)
+    may_be_beside = np.zeros(256, bool)
+    may_be_beside[[ord(layout.delimiter), _QUOTE, _LINE_FEED, _RETURN]] = True
+    # A doubled quote closes and opens again. Before the first byte, -1 gives the last line feed.
+    before_opening, after_closing = codes[quotes[::2] - 1], codes[quotes[1::2] + 1]
+    return len(quotes) % 2 == 0 and bool(may_be_beside[before_opening].all() and may_be_beside[after_closing].all())
 
 
 def _matches(data: bytes, pattern: str) -> bool:
@@ -178,7 +200,7 @@ def _cells(data: bytes, layout: Layout) -> list[pa.StringArray] | None:
 
 
 def _line_ends(column: pa.StringArray) -> int:
-    return int(np.count_nonzero(np.frombuffer(json_columns.bytes_of(column), np.uint8) == ord("\n")))
+    return int(np.count_nonzero(np.frombuffer(json_columns.bytes_of(column), np.uint8) == _LINE_FEED))
 
 
 def _last_lines(block: bytes, data: bytes, count: int) -> str:
@@ -202,14 +224,15 @@ def _mapped(column: pa.StringArray, pattern: str, change: Callable[[str | None],
     return _column(map(change, column.to_pylist()))
 
 
-def _numbers(column: pa.StringArray, *, has_numbers: bool) -> list[float]:
+def _numbers(column: pa.StringArray, *, has_numbers: bool) -> totals.Numbers:
     """The numbers of a column that count for its sum. ``has_numbers`` if earlier rows had some."""
     filled = column.drop_null()
     if not has_numbers and not totals.begins_with_numbers(filled[: totals.MANY_ROWS].to_pylist()):
-        return []
+        return totals.Numbers()
     try:
         numbers = json_columns.numbers_of(filled.cast(pa.float64()), np.float64)
     except pa.ArrowInvalid:
-        return totals.numbers_of(filled.to_pylist())
-    listed: list[float] = numbers[np.isfinite(numbers) & (numbers != 0)].tolist()
-    return listed
+        return totals.Numbers.of(filled.to_pylist())
+    numbers = numbers[np.isfinite(numbers) & (numbers != 0)]
+    with np.errstate(all="ignore"):  # the sum may be infinite
+        return totals.Numbers(numbers, float(numbers.sum()), float(np.abs(numbers).max(initial=0)))

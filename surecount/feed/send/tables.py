@@ -17,7 +17,7 @@ from surecount.feed.send import formatted_numbers
 from surecount.feed.send.reading import LONGEST, LineNumbers, Reading, UnreadableError, repeated
 from surecount.feed.send.table_layout import BARE_NULLS, DELIMITERS, Layout, are_alike, names_of
 from surecount.feed.send.text_lines import TextLines
-from surecount.feed.send.totals import TotalsCheck
+from surecount.feed.send.totals import Numbers, TotalsCheck
 
 # Digits with three dots and no comma may be an IP address.
 COMMA_NUMBER = re.compile(
@@ -64,7 +64,7 @@ class Table:
         """Whether no check waits for the next row."""
         return not (self.sums.begins_group or self._other_tables.has_suspects)
 
-    def add_ordinary(self, lines: int, numbers: list[list[float]]) -> None:
+    def add_ordinary(self, lines: int, numbers: list[Numbers]) -> None:
         """Count records that were converted by columns, with the ``numbers`` of each column. More rows follow."""
         self._tally["record"] += lines
         self.sums.add_columns(numbers)

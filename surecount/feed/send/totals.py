@@ -5,9 +5,10 @@ from __future__ import annotations
 import math
 import re
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 from itertools import islice
+from typing import NamedTuple
 
 _is_number = re.compile(r"[-+]?(\d+(\.\d*)?|\.\d+)([eE][-+]?\d+)?", re.ASCII).fullmatch
 LABEL = re.compile(r"(?i)totaa?l(e|s|es)?\b|\bsum(ma|a)?\b|summe\b|gesamt|celkem|razem|итого|合计|总计|合計")
@@ -21,6 +22,24 @@ _LONG_SUM = 3
 _EPOCH_S = 10**9
 
 
+class Numbers(NamedTuple):
+    """Some numbers of a column, none of them 0, with their sum and their largest absolute value."""
+
+    values: Collection[float] = ()
+    total: float = 0.0
+    largest: float = 0.0
+
+    @classmethod
+    def of(cls, cells: Sequence[str | None]) -> Numbers:
+        """The numbers among cells."""
+        try:
+            numbers = [*map(float, filter(None, cells))]
+        except ValueError:
+            numbers = [*map(float, filter(_is_number, filter(None, cells)))]
+        numbers = [*filter(math.isfinite, filter(None, numbers))]
+        return cls(numbers, sum(numbers), max(map(abs, numbers), default=0.0))
+
+
 @dataclass
 class _ColumnSum:
     """The sum of a column's numbers other than 0. ``recent`` are those of the last batch."""
@@ -28,18 +47,19 @@ class _ColumnSum:
     total: float = 0.0
     count: int = 0
     largest: float = 0.0
-    recent: Sequence[float] = ()
+    recent: Collection[float] = ()
     group_total: float = 0.0
     """Like ``group_count``, of the rows since the last one that may be a subtotal."""
     group_count: int = 0
 
-    def add(self, numbers: list[float]) -> None:
-        if numbers:
-            total = sum(numbers)
-            self.total, self.count, self.recent = self.total + total, self.count + len(numbers), numbers
-            self.group_total += total
-            self.group_count += len(numbers)
-            self.largest = max(self.largest, max(numbers), -min(numbers))
+    def add(self, numbers: Numbers) -> None:
+        if count := len(numbers.values):
+            self.total += numbers.total
+            self.count += count
+            self.group_total += numbers.total
+            self.group_count += count
+            self.largest = max(self.largest, numbers.largest)
+            self.recent = numbers.values
 
     def rows_adding_up_to(self, number: float) -> int:
         """How many rows have this sum: those of the last group, or all. 0 if neither has it."""
@@ -83,12 +103,12 @@ class TotalsCheck:
         """Whether a column's sum has any number so far."""
         return self._sums[column].count > 0
 
-    def add_columns(self, numbers: list[list[float]]) -> None:
+    def add_columns(self, numbers: list[Numbers]) -> None:
         """Take the numbers of each column, of rows without a label. Not while ``begins_group``."""
         self._add_all_but_the_last()
         for row in self._rows:
             for column, cell in enumerate(row.values()):
-                self._sums[column].add(numbers_of([cell]))
+                self._sums[column].add(Numbers.of([cell]))
         del self._rows[:], self._lines[:]
         for column, of_column in enumerate(numbers):
             self._sums[column].add(of_column)
@@ -174,7 +194,7 @@ class TotalsCheck:
             del self._rows[-1], self._lines[-1]
         for column, cells in enumerate(zip(*map(dict.values, self._rows[:-1]), strict=True)):
             if self.has_numbers(column) or begins_with_numbers(cells):
-                self._sums[column].add(numbers_of(cells))
+                self._sums[column].add(Numbers.of(cells))
         del self._rows[:-1], self._lines[:-1]
         self._size = 0
 
@@ -182,15 +202,6 @@ class TotalsCheck:
 def begins_with_numbers(cells: Iterable[str | None]) -> bool:
     """Whether a few cells show that a column has numbers. Texts would be slow to try one by one."""
     return _has_numbers(islice(filter(None, cells), MANY_ROWS))
-
-
-def numbers_of(cells: Sequence[str | None]) -> list[float]:
-    """The numbers among cells, without 0."""
-    try:
-        numbers = [*map(float, filter(None, cells))]
-    except ValueError:
-        numbers = [*map(float, filter(_is_number, filter(None, cells)))]
-    return [*filter(math.isfinite, filter(None, numbers))]
 
 
 def _has_numbers(cells: Iterable[str | None]) -> bool:

@@ -8,6 +8,7 @@ import struct
 import tempfile
 from datetime import date, datetime
 from decimal import Decimal
+from types import SimpleNamespace
 
 import orjson
 import pyarrow as pa
@@ -15,7 +16,7 @@ import pyarrow.parquet as pq
 import pytest
 
 from surecount.errors import SurecountError
-from surecount.feed.send import converted_copy, parquet, table_blocks, tables, unpack
+from surecount.feed.send import converted_copy, parquet, table_blocks, table_columns, tables, unpack
 from surecount.feed.send.forms import Expected, detected
 from surecount.feed.send.lines import opened
 from surecount.feed.send.reading import LONGEST, Reading
@@ -134,6 +135,17 @@ def test_parquet_gives_the_same_by_columns_as_row_by_row(monkeypatch, seed):
     pq.write_table(table, file := io.BytesIO(), row_group_size=120)
     rows = parquet._objects(table.column_names, [column.chunk(0) for column in table.columns])
     assert b"".join(parquet.lines(file)).splitlines() == [*map(orjson.dumps, rows)]
+
+
+def test_the_quick_check_of_quotes_accepts_only_rows_that_the_full_one_does(monkeypatch):
+    layout, chance = SimpleNamespace(delimiter=",", has_quotes=True), random.Random(1)
+    pieces = [b'"', b'""', b'"a"', b",", b"a", b"\n", b"\r\n", b"\r"]
+    blocks = [b"".join(chance.choices(pieces, k=chance.randint(0, 8))) + b"\n" for _ in range(5_000)]
+    accepted = [block for block in blocks if table_columns._has_simple_quotes(block, layout)]
+    assert 500 < len(accepted) < 4_000
+
+    monkeypatch.setattr(table_columns, "_has_simple_quotes", lambda *_: False)
+    assert [table_columns._whole_rows(block, layout) for block in accepted] == accepted
 
 
 def test_no_batch_of_parquet_brings_the_ids_of_the_batches_before_it(monkeypatch):
