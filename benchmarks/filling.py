@@ -12,16 +12,17 @@ import random
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
+from itertools import batched
 from statistics import median
 
 import psycopg
 
 from benchmarks.tables import MarkdownTable
 from surecount._util.garbage import rare_garbage_collection
+from surecount.answers.view.batch import Batch
 from surecount.answers.view.database import Database
 from surecount.answers.view.fill import shapes
 from surecount.answers.view.positions import Position
-from surecount.answers.view.records import Batch
 from surecount.answers.view.store import Store
 from surecount.cli.console import err, out
 from surecount.model import config
@@ -92,9 +93,9 @@ def fill(pipeline: Pipeline, batches: Iterable[Sequence[bytes]]) -> None:
     offset = 0
     for values in batches:
         batch = Batch()
-        for value in values:
-            batch.add(TOPIC, offset, value)
-            offset += 1
+        for some in batched(values, 1_000, strict=False):  # as a view gets them from Kafka
+            batch.add(TOPIC, range(offset, offset + len(some)), some)
+            offset += len(some)
         now = {TOPIC: Position(offset, None, time.time_ns() // 1_000_000, batch.closed[TOPIC])}
         store.write(batch, positions, now)
         positions = now

@@ -10,11 +10,11 @@ from decimal import Context, Decimal
 from types import SimpleNamespace
 from typing import Any
 
+from surecount.answers.view.batch import Batch
 from surecount.answers.view.contents import read_contents
 from surecount.answers.view.database import Database
 from surecount.answers.view.fill import shapes
 from surecount.answers.view.positions import Position, Positions
-from surecount.answers.view.records import Batch
 from surecount.answers.view.store import Store
 from surecount.audit.books.report import Report
 from surecount.audit.proofs.view.tables import TableAudit
@@ -75,8 +75,8 @@ class Topics:
         was, batch = store.positions(), Batch()
         for at, count in (most or dict.fromkeys(self.records, 1 << 30)).items():
             begin = was[at].next_offset if at in was else 0
-            for offset, value in enumerate(self.records[at][begin : begin + count], begin):
-                batch.add(at, offset, value)
+            values = self.records[at][begin : begin + count]
+            batch.add(at, range(begin, begin + len(values)), values)
         assert not batch.missing
         closed = {
             at: max(batch.closed.get(at, ""), (was.get(at) or Position(0)).closed_until or "") for at in batch.ends

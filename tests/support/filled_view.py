@@ -9,6 +9,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from functools import cache
+from itertools import groupby
 from pathlib import Path
 from typing import Any
 
@@ -18,10 +19,11 @@ from starlette.applications import Starlette
 from surecount._util import temporary
 from surecount._util.http_server import Server, listen
 from surecount.answers.view.answers import Answers
+from surecount.answers.view.batch import Batch
 from surecount.answers.view.database import Database
-from surecount.answers.view.fill import _sample, shapes
+from surecount.answers.view.fetching import sample_of
+from surecount.answers.view.fill import shapes
 from surecount.answers.view.positions import Position
-from surecount.answers.view.records import Batch
 from surecount.answers.view.server import About, application
 from surecount.answers.view.store import Store
 from surecount.feed.rejects.reading import Reject
@@ -85,12 +87,12 @@ def fill(
     was = store.positions()
     batch = Batch()
     begins = {topic: was[topic, 0].next_offset if was else 0 for topic in pipeline.topics.all}
-    for value in values:
-        topic = "shop.corrections" if b"late_by_ms" in value else "shop.results"
-        batch.add((topic, 0), begins[topic], value)
-        begins[topic] += 1
+    for is_late, alike in groupby(values, lambda value: b"late_by_ms" in value):
+        topic, some = "shop.corrections" if is_late else "shop.results", [*alike]
+        batch.add((topic, 0), range(begins[topic], begins[topic] + len(some)), some)
+        begins[topic] += len(some)
     for one in rejects:
-        batch.add_reject(("shop.rejects", one.partition), begins["shop.rejects"], one.reason, _sample(one))
+        batch.add_reject(("shop.rejects", one.partition), begins["shop.rejects"], one.reason, sample_of(one))
         begins["shop.rejects"] += 1
     complete_ms = int((time.time() - behind_s) * 1000)
     now = {(topic, 0): Position(end, None, complete_ms) for topic, end in begins.items()}

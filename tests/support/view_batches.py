@@ -8,9 +8,10 @@ from typing import Any
 
 from sqlalchemy import select
 
+from surecount.answers.view.batch import Batch
 from surecount.answers.view.database import Database
 from surecount.answers.view.positions import Position
-from surecount.answers.view.records import Batch, Shape
+from surecount.answers.view.records import Shape
 from surecount.answers.view.shown import shown_rows
 from surecount.answers.view.store import Store
 
@@ -37,8 +38,7 @@ def record(customer: object = "ada", minute: int = 0, count: int = 1, late: bool
 
 def batch_of(*values: bytes, begin: int = 0, topic_partition: tuple[str, int] = RESULTS) -> Batch:
     batch = Batch()
-    for offset, value in enumerate(values, begin):
-        batch.add(topic_partition, offset, value)
+    batch.add(topic_partition, range(begin, begin + len(values)), values)
     return batch
 
 

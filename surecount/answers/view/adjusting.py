@@ -8,14 +8,14 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
-from itertools import chain
 from typing import Any
 
 from sqlalchemy import ColumnElement, Connection, case, func, literal_column, select
 
 from surecount.answers.view.adjusted import Adjusted, Output
+from surecount.answers.view.batch import Batch
 from surecount.answers.view.expressions import is_any, merged_rows
-from surecount.answers.view.records import Batch, Shape, Total
+from surecount.answers.view.records import Total
 from surecount.answers.view.row_sets import RowSet
 from surecount.answers.view.shown import shown_rows
 from surecount.answers.view.stored_totals import EMPTIED, At, StoredTotals, digest_of
@@ -59,25 +59,29 @@ class ColumnsError(Exception):
         self.wanted = {entry.shape: marks}
 
 
-def adjusted_in(
-    connection: Connection, tables: Tables, entry: Entry, shapes: Collection[Shape], batch: Batch
-) -> list[Change]:
-    """The adjusted windows in a batch. Without any in its time, this costs one look at an index."""
+def adjusted_in(connection: Connection, tables: Tables, entry: Entry, batch: Batch) -> list[Change]:
+    """The adjusted windows in an entry's part of a batch. Without any in its time, this costs one look at an index."""
     table = tables.adjusted
     newest = select(table.c[START]).where(table.c.name == entry.name).order_by(table.c[START].desc()).limit(1)
     last = connection.scalar(newest) or ""
     if not (last or batch.adjustments):
         return []
-    new = {(one.key, one.start, one.end) for *_, one in batch.corrections if one.adjustment and one.shape in shapes}
-    ordinary = {at for shape in shapes for at in batch.totals[shape] if at[1] <= last}
+    new = {(one.key, one.start, one.end) for *_, one in batch.corrections if one.adjustment}
+    ordinary = {at for outputs in batch.ordinary() for at in outputs.identities() if at[1] <= last}
     changes = [Change(at, digest_of(at)) for at in new | ordinary if at[2] > entry.kept_since]
     wanted = [(entry.name, one.at[1], one.digest) for one in changes]
     for index, content in RowSet(connection, table).find(_STATE, wanted, ["content"]):
         changes[index].content = content
     adjusted = {one.at: one for one in changes if one.content or one.at in new}
-    for output in chain(batch.results, batch.corrections) if adjusted else ():
+    if not adjusted:
+        return []
+    for outputs in batch.ordinary():
+        for row, at in enumerate(outputs.identities()):
+            if at in adjusted and outputs.late_by_ms[row] is None:
+                adjusted[at].outputs.append(outputs.output(row))
+    for output in batch.corrections:
         window = output[2]
-        if (change := adjusted.get((window.key, window.start, window.end))) and window.shape in shapes:
+        if change := adjusted.get((window.key, window.start, window.end)):
             change.outputs.append(output)
     return sorted(adjusted.values(), key=lambda one: one.at[1])
 

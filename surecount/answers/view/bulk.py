@@ -8,24 +8,29 @@ from __future__ import annotations
 
 import hashlib
 import uuid
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from itertools import compress
+from operator import itemgetter
+from types import NoneType
 from typing import Any
 
-from sqlalchemy import Column, Connection, Table
+from sqlalchemy import Boolean, Column, Connection, Table
 from sqlalchemy.schema import SetColumnComment
 
 from surecount.answers.view.database import is_pooled
 from surecount.answers.view.key_types import rank
-from surecount.answers.view.tables import COUNT, END, LATE, POSTGRES, START, Entry, Exact, exact_column, lite_number
+from surecount.answers.view.tables import COUNT, END, LATE, POSTGRES, START, Entry, Exact, exact_column, lite_numbers
 from surecount.history.outputs.measures import GUARDS, ROLES, TIMES
 
-Rows = Iterable[tuple[Any, ...]]
+Columns = Sequence[Sequence[Any]]
+
+_FLAGS = {False: 0, True: 1, None: None}
 
 
 @dataclass(frozen=True)
 class Staged:
-    """Rows for the columns ``names`` of a table. In PostgreSQL they are in the temporary table ``staging``.
+    """Rows for the columns ``names`` of a table: as ``columns``, or in PostgreSQL in the temporary table ``staging``.
 
     If they are ``summed``, their measures are merged into the rows with the same key and window.
     """
@@ -33,7 +38,7 @@ class Staged:
     connection: Connection
     table: Table
     names: Sequence[str]
-    rows: Rows
+    columns: Columns
     staging: str
     summed: bool
 
@@ -48,21 +53,29 @@ class Staged:
             into, values = inserting(self.table, self.names, [*map(quoted, self.names)], stamp)
             execute(self.connection, f"{into} SELECT {values} FROM {self.staging} {since} ORDER BY {keys}{conflict}")
             return
-        end = self.names.index(END)
-        exact = [at for at, name in enumerate(self.names) if isinstance(self.table.c[name].type, Exact)]
-
-        def converted() -> Iterator[list[Any]]:
-            # Neighbours in the index follow each other, so a page is read once for a batch. A key may be null.
-            for row in sorted(self.rows, key=lambda row: str(row[0])) if self.summed else self.rows:
-                if row[end] > kept_since:
-                    values = list(row)
-                    for at in exact:
-                        values[at] = lite_number(row[at])
-                    yield values
-
+        rows: Iterable[Sequence[Any]] = zip(*map(self._for_sqlite, self.names, self.columns), strict=True)
+        if kept_since:
+            rows = compress(rows, map(kept_since.__lt__, self.columns[self.names.index(END)]))
+        if self.summed:
+            # Neighbours in the index follow each other, so a page is read once for a batch.
+            rows = sorted(rows, key=_order_by(self.columns[0]))
         driver: Any = self.connection.connection.driver_connection
         into, values = inserting(self.table, self.names, parameters(self.names), stamp)
-        driver.executemany(f"{into} VALUES ({values}){conflict}", converted())
+        driver.executemany(f"{into} VALUES ({values}){conflict}", rows)
+
+    def _for_sqlite(self, name: str, values: Sequence[Any]) -> Iterable[Any]:
+        kind = self.table.c[name].type
+        if isinstance(kind, Exact):
+            return lite_numbers(values)
+        # The driver looks for an adapter for each boolean, and for none for an integer.
+        return map(_FLAGS.__getitem__, values) if isinstance(kind, Boolean) else values
+
+
+def _order_by(first: Sequence[Any]) -> Callable[[Sequence[Any]], Any]:
+    """Return the key that sorts rows by their ``first`` column."""
+    if NoneType in {*map(type, first)}:
+        return lambda row: (row[0] is not None, row[0])
+    return itemgetter(0)
 
 
 def parameters(names: Sequence[str]) -> list[str]:
@@ -139,10 +152,10 @@ def identity(table: Table, *, in_postgres: bool) -> str:
     return ", ".join([*(rank(kind, quoted(name), in_postgres=in_postgres) for (_, kind), name in kinds), START, END])
 
 
-def stage(connection: Connection, table: Table, names: Sequence[str], rows: Rows, *, summed: bool) -> Staged:
+def stage(connection: Connection, table: Table, names: Sequence[str], values: Columns, *, summed: bool) -> Staged:
     """Send rows to the database. This locks nothing that another view needs."""
     if connection.dialect.name != POSTGRES:
-        return Staged(connection, table, names, rows, "", summed)
+        return Staged(connection, table, names, values, "", summed)
     where = quoted(table.schema, table.name)
     described = repr((where, names, table.info["entry"].shape))
     staging = f"staging_{hashlib.sha256(described.encode()).hexdigest()[:16]}"
@@ -153,7 +166,7 @@ def stage(connection: Connection, table: Table, names: Sequence[str], rows: Rows
     execute(connection, f"CREATE TEMP TABLE IF NOT EXISTS {staging} ({columns}) ON COMMIT {ending}")
     driver: Any = connection.connection.driver_connection
     with driver.cursor() as cursor, cursor.copy(f"COPY {staging} ({_list(names)}) FROM STDIN") as copy:
-        for row in rows:
+        for row in zip(*values, strict=True):
             copy.write_row(row)
     return Staged(connection, table, names, (), staging, summed)
 

@@ -6,7 +6,6 @@ there is one way to go on after a restart, a lost connection, a COMMIT without a
 
 from __future__ import annotations
 
-import json
 import threading
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, closing, suppress
@@ -21,14 +20,16 @@ from surecount._util import clock
 from surecount._util.garbage import give_back_memory, rare_garbage_collection
 from surecount._util.waiting import WaitTimeoutError
 from surecount._util.wording import plural
+from surecount.answers.view.batch import Batch
 from surecount.answers.view.committed_ends import CommittedEnds
 from surecount.answers.view.database import Database, RefusedDataError, UnavailableError
 from surecount.answers.view.entries import shape_of
+from surecount.answers.view.fetching import Run, end_of_partition, halves, runs_of
 from surecount.answers.view.layout import FIRST, Generation
 from surecount.answers.view.looking import Looks
 from surecount.answers.view.positions import Position, Positions, read_progress
 from surecount.answers.view.publishing.duty import Duty, Publishing
-from surecount.answers.view.records import BEFORE_START, DELETED, Batch, Missing, Shape, Wanted, format_ms
+from surecount.answers.view.records import BEFORE_START, DELETED, Missing, Shape, Wanted, format_ms
 from surecount.answers.view.running_reader import RunningReader
 from surecount.answers.view.store import FencedError, Store, drop_spare
 from surecount.answers.view.switch_trial import check_switch
@@ -44,7 +45,6 @@ from surecount.cluster.kafka.refusals import LoginError, NoBrokerError, check_al
 from surecount.cluster.kafka.renewal import Renewal
 from surecount.cluster.kafka.rights import Right
 from surecount.errors import SurecountError
-from surecount.feed.rejects.reading import Reject
 from surecount.history.deletions.outputs import deleted_from
 from surecount.history.evidence.input import cut_start
 from surecount.history.journal.generations import check_current
@@ -55,7 +55,6 @@ from surecount.history.outputs.measures import parts_of
 from surecount.history.outputs.values import ms_of
 from surecount.model.config import Pipeline
 from surecount.model.config.generations import REBUILD
-from surecount.model.headers import PREFIX
 
 _BATCH_RECORDS = 50_000
 _AT_ONCE = 1_000
@@ -63,7 +62,6 @@ _BATCH_BYTES = 32 << 20
 _BATCH_S = 0.5
 _BATCH_ADJUSTMENTS = 10_000
 """Other views wait while adjustments are applied."""
-_SAMPLE_BYTES = 500
 _EXPIRE_EVERY_S = 60.0
 _KAFKA_RETRY_S = 1.0
 _LOGIN_RETRY_S = 5.0
@@ -168,9 +166,9 @@ class Session:
 
     def step(self) -> bool:
         """Read for up to half a second, and write what was read. Returns whether anything was written."""
-        messages = self._read()
+        runs = self._read()
         if self._assigned is not None:
-            # These messages may be of the time before. They are read again, from the positions in the database.
+            # These records may be of the time before. They are read again, from the positions in the database.
             assigned, self._assigned = self._assigned, None
             self._begin(assigned)
             self._publishing.assign(has_first_partition=(self._pipeline.topics.results, 0) in assigned)
@@ -179,13 +177,13 @@ class Session:
             return False
         # Only when the last ends are reached. A view that stays a little behind would never reach the newest ones.
         has_reached = all(self.positions[one].next_offset >= end for one, end in self._committed[1].items())
-        if messages:
+        if runs:
             self._looks.heard()
-            self._check_cut_start(messages)
+            self._check_cut_start(runs)
         if has_reached and self._looks.take_turn():
             self._look()
         with rare_garbage_collection():
-            is_written = self._write(messages)
+            is_written = self._write(runs)
             if self._running and self._has_begun:
                 self._running.step()
         if self._publishing.is_on_duty and (complete_ms := self._complete_ms()) >= self._began_ms:
@@ -196,9 +194,9 @@ class Session:
             raise FencedError(f"the tables of generation {self._pipeline.generation} answer from now on")
         return is_written
 
-    def _check_cut_start(self, messages: Sequence[Message]) -> None:
+    def _check_cut_start(self, runs: Sequence[Run]) -> None:
         """A view may begin before the first run. That run notes what it lacks before it writes any output."""
-        if self._has_seen_outputs or all(message.error() for message in messages):
+        if self._has_seen_outputs or not any(run.records for run in runs):
             return
         self._has_seen_outputs = True
         if self._generation == FIRST and cut_start.noted(self._pipeline) is not None:
@@ -256,27 +254,35 @@ class Session:
                 f"if they lack outputs, {REBUILD}",
             )
 
-    def _read(self) -> list[Message]:
-        found: list[Message] = []
-        size, until = 0, clock.monotonic() + _BATCH_S
-        while self._assigned is None and len(found) < _BATCH_RECORDS and size < _BATCH_BYTES:
+    def _read(self) -> list[Run]:
+        runs: list[Run] = []
+        records, size, until = 0, 0, clock.monotonic() + _BATCH_S
+        while self._assigned is None and records < _BATCH_RECORDS and size < _BATCH_BYTES:
             if (left := until - clock.monotonic()) <= 0:
                 break
             is_silent = self._looks.is_silent and (self._running is None or self._running.is_silent)
             messages = self._consumer.consume(_AT_ONCE, left if is_silent else min(left, 0.1))
-            for message in messages:
-                if (error := message.error()) is None:
-                    size += len(message.value() or b"")
-                elif error.code() != KafkaError._PARTITION_EOF:
-                    self._on_error(message, error)
-                    continue
+            for run in self._runs_of(messages):
                 # A batch may have records of partitions that were taken away meanwhile.
-                position = self.positions.get((str(message.topic()), partition_of(message)))
-                if position is not None and offset_of(message) >= position.next_offset:
-                    found.append(message)
+                if (position := self.positions.get(run.at)) is None:
+                    continue
+                unread = run.since(position.next_offset)
+                if unread.records or (not run.records and run.end >= position.next_offset):
+                    runs.append(unread)
+                    records += max(len(unread.records), 1)
+                    size += unread.size
             if self._running and len(messages) < _AT_ONCE:
                 break  # running totals must not wait for a full batch
-        return found
+        return runs
+
+    def _runs_of(self, messages: Sequence[Message]) -> Iterator[Run]:
+        for item in runs_of(messages, self._pipeline.topics.rejects):
+            if isinstance(item, Run):
+                yield item
+            elif (error := item.error()) is not None and error.code() != KafkaError._PARTITION_EOF:
+                self._on_error(item, error)
+            else:
+                yield end_of_partition((str(item.topic()), partition_of(item)), item)
 
     def _on_error(self, message: Message, error: KafkaError) -> None:
         if error.code() in _OUT_OF_RANGE:
@@ -294,38 +300,29 @@ class Session:
         at_ms, ends = self._ends.look(self.positions, now_ms)
         self._committed = None if self.waiting.look(is_overdue=at_ms < now_ms) else at_ms, ends
 
-    def _write(self, messages: Sequence[Message]) -> bool:
+    def _write(self, runs: Sequence[Run]) -> bool:
         """Write records in one transaction. If the database refuses one for its content, it is noted as missing.
 
         Returns whether anything was written.
         """
         batch = Batch()
-        for number, message in enumerate(messages):
-            if batch.adjustments == _BATCH_ADJUSTMENTS:
-                return self._write_batch(batch, messages[:number]) | self._write(messages[number:])
-            topic_partition = str(message.topic()), partition_of(message)
-            if message.error() is None:
-                if topic_partition[0] == self._pipeline.topics.rejects:
-                    reject = Reject.of(message)
-                    batch.add_reject(topic_partition, offset_of(message), reject.reason, _sample(reject))
-                else:
-                    batch.add(topic_partition, offset_of(message), message.value())
-            else:  # the end of the partition: what is before it may be transaction markers
-                batch.ends[topic_partition] = offset_of(message)
-        return self._write_batch(batch, messages)
+        for number, run in enumerate(runs):
+            if batch.adjustments >= _BATCH_ADJUSTMENTS:
+                return self._write_batch(batch, runs[:number]) | self._write(runs[number:])
+            run.add_to(batch, self._pipeline.topics.rejects)
+        return self._write_batch(batch, runs)
 
-    def _write_batch(self, batch: Batch, messages: Sequence[Message]) -> bool:
+    def _write_batch(self, batch: Batch, runs: Sequence[Run]) -> bool:
         try:
             return self._commit(batch)
         except RefusedDataError as error:
-            if not messages:
+            if not any(run.records for run in runs):
                 raise
-            if len(messages) == 1:
-                (topic_partition, end), *_ = batch.ends.items()
-                refused = Missing(*topic_partition, end - 1, end - 1, error.message)
+            if not (parts := halves(runs)):
+                [run] = runs
+                refused = Missing(*run.at, run.offsets[0], run.offsets[0], error.message)
                 return self._commit(Batch(ends=batch.ends, missing=[refused]))
-        half = len(messages) // 2
-        return self._write(messages[:half]) | self._write(messages[half:])
+        return self._write(parts[0]) | self._write(parts[1])
 
     def _commit(self, batch: Batch) -> bool:
         at_ms, committed = self._committed
@@ -411,13 +408,6 @@ def _read_results(
             ranges[at] = begin, positions[at].next_offset
     for message in KafkaLog(pipeline.kafka).messages(ranges):
         yield partition_of(message), offset_of(message), message.value()
-
-
-def _sample(reject: Reject) -> str:
-    """A reject as JSON, with the beginnings of its key and value, and its timestamp in the rejects topic."""
-    shown = replace(reject, key=(reject.key or b"")[:_SAMPLE_BYTES], value=(reject.value or b"")[:_SAMPLE_BYTES])
-    shown = replace(shown, headers=tuple(one for one in shown.headers if one[0].startswith(PREFIX)))
-    return json.dumps(shown.to_dict() | {"written_ms": reject.written_ms})
 
 
 def fill(

@@ -12,8 +12,9 @@ from datetime import datetime
 from sqlalchemy import Connection, Table, select
 
 from surecount.answers.view.adjusted import Adjusted, total_of
+from surecount.answers.view.batch import Batch
 from surecount.answers.view.positions import read_clock
-from surecount.answers.view.records import Adjustment, Batch, Total, Window, format_ms
+from surecount.answers.view.records import Adjustment, Total, Window, format_ms
 from surecount.answers.view.row_sets import RowSet
 from surecount.answers.view.stored_totals import At, StoredTotals, digest_of
 from surecount.answers.view.tables import COUNT, END, LATE, START, Entry, Tables, moment_of
@@ -56,7 +57,10 @@ class OpenRows:
         first = self._connection.scalar(select(table.c[START]).order_by(table.c[START]).limit(1))
         if first is None and not batch.adjustments:
             return
-        closed = [(one.key, one.start, one.end) for *_, one in batch.results if first and one.start >= first]
+        closed: list[At] = []
+        for outputs in batch.ordinary() if first else ():
+            of_rows = zip(outputs.identities(), outputs.late_by_ms, strict=True)
+            closed += [at for at, late_by_ms in of_rows if late_by_ms is None and at[1] >= first]
         changes: dict[At, list[Window]] = {}
         for *_, output in batch.corrections:
             if output.adjustment is None:

@@ -1,16 +1,13 @@
-"""Collect results and corrections by window, with their keys as databases hold them. Pure.
-
-Adjustments are only listed here; :mod:`surecount.answers.view.adjusting` merges them.
-"""
+"""Read a result or a correction, with its key as databases hold it. Pure."""
 
 from __future__ import annotations
 
 import hashlib
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import lru_cache
-from itertools import chain, repeat
+from itertools import repeat
 from types import NoneType
 from typing import Any, NamedTuple
 
@@ -24,9 +21,10 @@ from surecount.history.outputs.values import EXACT, Amount, UnreadableError, add
 from surecount.model.spec import Window as Windows
 
 __all__ = [
-    "BEFORE_START", "DELETED", "EXACT", "MAX_KEY_FIELDS", "Adjustment", "Amount", "Batch", "Booked", "Key", "Missing",
-    "RunningTotal", "Shape", "Total", "UnreadableError", "Wanted", "Window", "add", "amount", "format_ms", "int64",
-    "is_cut", "key_text", "moment", "read", "read_running", "shown_key", "stored_key",
+    "BEFORE_START", "DELETED", "EXACT", "MAX_KEY_FIELDS", "Adjustment", "Amount", "Key", "Missing", "RunningTotal",
+    "Shape", "Total", "UnreadableError", "Wanted", "Window", "add", "amount", "check_measures", "format_ms", "int64",
+    "is_cut", "key_text", "moment", "not_a_result", "read", "read_running", "read_shape", "read_times", "shown_key",
+    "stored_key", "stored_keys",
 ]  # fmt: skip
 
 MAX_KEY_FIELDS = 30
@@ -129,117 +127,6 @@ class Missing:
         return (self.topic, self.partition) == topic_partition
 
 
-@dataclass
-class Booked:
-    """A number of counted or rejected records. ``sample`` is the last reject as JSON.
-
-    ``adjusted`` is the part of ``records`` that came in adjustments. ``voided`` is what voids have taken out of it.
-    """
-
-    records: int = 0
-    sample: str | None = None
-    adjusted: int = 0
-    voided: int = 0
-
-
-@dataclass
-class Batch:
-    """What is read from Kafka between two commits of the database.
-
-    - ``ends``: the next offset to read of each partition.
-    - ``closed``: the latest end of a window in each partition.
-    - ``sums``: what needs a column, by shape, as the keys of a dict.
-    - ``totals``: what results and ordinary corrections add to each key, start and end.
-    - ``results``, ``corrections``: each with its partition and offset. Adjustments are corrections, too.
-    - ``adjustments``: their number.
-    - ``books``: the numbers of records, by topic, partition, and aggregate or reason.
-    """
-
-    ends: dict[TopicPartition, int] = field(default_factory=dict)
-    closed: dict[TopicPartition, str] = field(default_factory=dict)
-    sums: dict[Shape, dict[Wanted, None]] = field(default_factory=dict)
-    totals: dict[Shape, dict[tuple[Key, str, str], Total]] = field(default_factory=dict)
-    corrections: list[tuple[int, int, Window]] = field(default_factory=list)
-    books: dict[tuple[str, int, str], Booked] = field(default_factory=dict)
-    missing: list[Missing] = field(default_factory=list)
-    results: list[tuple[int, int, Window]] = field(default_factory=list)
-    adjustments: int = 0
-
-    def add(self, topic_partition: TopicPartition, offset: int, value: bytes | None) -> None:
-        """Add a record. One that cannot be read is noted as missing."""
-        self.ends[topic_partition] = offset + 1
-        try:
-            window, total = _read(value)
-        except UnreadableError as error:
-            self.missing.append(Missing(*topic_partition, offset, offset, str(error)))
-            return
-        shape, count, is_late = window.shape, window.count, window.late_by_ms is not None
-        if (totals := self.totals.get(shape)) is None:
-            totals, self.sums[shape] = self.totals.setdefault(shape, {}), {}
-        if not window.sums.keys() <= (names := self.sums[shape]).keys():
-            names.update(dict.fromkeys(window.sums))
-        if window.parts and not window.parts.keys() <= names.keys():
-            names.update(dict.fromkeys(window.parts))
-        if window.adjustment is not None:
-            self._adjust(topic_partition, offset, window, window.adjustment)
-            return
-        at = window.key, window.start, window.end
-        if (known := totals.setdefault(at, total)) is not total:
-            known.add(total)
-        # The windows of a removed aggregate are written before they end.
-        if window.end > self.closed.get(topic_partition, "") and not window.is_partial:
-            self.closed[topic_partition] = window.end
-        self._book(topic_partition, shape.aggregate).records += count
-        (self.corrections if is_late else self.results).append((topic_partition[1], offset, window))
-
-    def add_reject(self, topic_partition: TopicPartition, offset: int, reason: str, sample: str) -> None:
-        """Count a reject."""
-        self.ends[topic_partition] = offset + 1
-        booked = self._book(topic_partition, key_text(reason, 1))
-        booked.records, booked.sample = booked.records + 1, sample
-
-    def divided(self, groups: Sequence[Sequence[Shape]]) -> list[Batch]:
-        """A batch with the totals and the outputs of each group of shapes. Every shape is in one group."""
-        if len(groups) == 1:
-            return [self]
-        parts = [Batch(totals={shape: self.totals[shape] for shape in shapes}) for shapes in groups]
-        by_shape = {shape: part for part in parts for shape in part.totals}
-        for output in self.results:
-            by_shape[output[2].shape].results.append(output)
-        for output in self.corrections:
-            part = by_shape[output[2].shape]
-            part.corrections.append(output)
-            part.adjustments += output[2].adjustment is not None
-        return parts
-
-    def over_all_keys(self, shape: Shape, *others: Shape) -> dict[tuple[str, str], Total]:
-        """What is added to each start and end, over all keys."""
-        found: dict[tuple[str, str], Total] = {}
-        for (_, start, end), total in chain.from_iterable(self.totals[one].items() for one in (shape, *others)):
-            if (known := found.get((start, end))) is None:
-                known = found[start, end] = Total(0, 0, {})
-            known.add(total)
-        return found
-
-    def _adjust(self, topic_partition: TopicPartition, offset: int, window: Window, adjustment: Adjustment) -> None:
-        """An adjustment does not tell which windows are closed."""
-        names = self.sums[window.shape]
-        if (total := adjustment.total) is not None and not {*total.sums, *total.parts} <= names.keys():
-            names.update(dict.fromkeys([*total.sums, *total.parts]))
-        booked = self._book(topic_partition, window.shape.aggregate)
-        booked.records += window.count
-        booked.adjusted += window.count
-        booked.voided -= window.count if adjustment.id.startswith("void-") else 0
-        self.corrections.append((topic_partition[1], offset, window))
-        self.adjustments += 1
-
-    def _book(self, topic_partition: TopicPartition, name: str) -> Booked:
-        at = (*topic_partition, name)
-        if (booked := self.books.get(at)) is None:
-            booked = self.books[at] = Booked()
-        return booked
-
-
 def read(value: bytes | None) -> Window:
     """Read the value of a result, a correction or an adjustment. Raises UnreadableError."""
     return _read(value)[0]
@@ -261,18 +148,51 @@ def _read(value: bytes | dict[str, Any] | None) -> tuple[Window, Total]:
         record = value if isinstance(value, dict) else parse(value or b"")
         total, late_by_ms, adjustment = read_output(record)
         key, sums, parts = record["key"], total.sums, total.parts
-        shape = _shape(record["aggregate"], tuple(key), tuple(map(type, key.values())), tuple(sums))
-        start, end = moment(record["start"]), moment(record["end"])
-        if start >= end:
-            raise UnreadableError("its window is out of range")
+        shape = read_shape(record)
+        start, end = read_times(record["start"], record["end"])
         values = tuple(map(stored_key, key.values(), repeat(len(key))))
-        if parts:
-            _check_names(*{name for _, name in parts})
-        if adjustment and adjustment.total:
-            _check_names(*adjustment.total.sums, *{name for _, name in adjustment.total.parts})
+        check_measures(parts, adjustment)
     except MALFORMED as error:
-        raise UnreadableError(f"it is not a result of surecount: {type(error).__name__}") from error
+        raise not_a_result(error) from error
     return Window(shape, values, start, end, total.count, sums, late_by_ms, total.is_partial, parts, adjustment), total
+
+
+def not_a_result(error: Exception) -> UnreadableError:
+    """Return the error for a record whose reading has raised one of :data:`MALFORMED`."""
+    return UnreadableError(f"it is not a result of surecount: {type(error).__name__}")
+
+
+def read_shape(record: Mapping[str, Any]) -> Shape:
+    """Read the shape of an output, and check the names of its sums. Raises UnreadableError, or Python's errors."""
+    key = record["key"]
+    return _shape(record["aggregate"], tuple(key), tuple(map(type, key.values())), tuple(record["sum"]))
+
+
+@lru_cache(maxsize=4096)
+def read_times(start: str, end: str) -> tuple[str, str]:
+    """Read start and end of a window. Raises UnreadableError, or one of :data:`MALFORMED`."""
+    start, end = moment(start), moment(end)
+    if start >= end:
+        raise UnreadableError("its window is out of range")
+    return start, end
+
+
+def check_measures(parts: Parts, adjustment: Adjustment | None) -> None:
+    """Raise UnreadableError if a measure besides an output's own sums cannot have a column."""
+    if parts:
+        _check_names(*{name for _, name in parts})
+    if adjustment and adjustment.total:
+        _check_names(*adjustment.total.sums, *{name for _, name in adjustment.total.parts})
+
+
+def stored_keys(values: Sequence[Any], fields: int) -> Sequence[KeyValue]:
+    """Apply :func:`stored_key` to the values of a field, which have one type."""
+    if type(values[0]) is int:
+        int64(min(values))
+        int64(max(values))
+    elif type(values[0]) is str and not _is_plain("".join(values), max(map(len, values)), fields):
+        return [key_text(value, fields) for value in values]
+    return values
 
 
 def stored_key(value: KeyValue, fields: int) -> KeyValue:
@@ -288,7 +208,7 @@ def key_text(text: str, fields: int) -> str:
     PostgreSQL has no NUL in texts, and its indexes take 2,704 bytes a row. So a long text is cut, and its SHA-256 is
     added. The escape character is U+2400, ␀. Different texts stay different.
     """
-    if text.isascii() and "\0" not in text and len(text) <= _INDEX_BYTES // fields:
+    if _is_plain(text, len(text), fields):
         return text
     escaped = text.replace("␀", "␀␀").replace("\0", "␀0")
     try:
@@ -299,6 +219,11 @@ def key_text(text: str, fields: int) -> str:
         return escaped
     kept = max(0, _INDEX_BYTES // fields - 80)
     return f"{data[:kept].decode(errors='ignore').rstrip('␀')}␀#{hashlib.sha256(text.encode()).hexdigest()}"
+
+
+def _is_plain(characters: str, longest: int, fields: int) -> bool:
+    """Whether databases hold texts of these characters as they are."""
+    return characters.isascii() and "\0" not in characters and longest <= _INDEX_BYTES // fields
 
 
 def is_cut(text: str) -> bool:

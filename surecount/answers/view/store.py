@@ -29,6 +29,8 @@ from sqlalchemy.dialects import postgresql, sqlite
 
 from surecount.answers.view import handover, layout, migrations
 from surecount.answers.view.adjusting import Adjusting, ColumnsError, Reread, RereadError, adjusted_in
+from surecount.answers.view.batch import Batch
+from surecount.answers.view.batch_rows import all_keys_of, corrections_of, windows_of
 from surecount.answers.view.bulk import Staged, execute, quoted, stage
 from surecount.answers.view.changes import take_stamp
 from surecount.answers.view.database import Database, RefusedDataError
@@ -44,7 +46,6 @@ from surecount.answers.view.positions import (
     read_running_positions,
 )
 from surecount.answers.view.records import (
-    Batch,
     Missing,
     RunningTotal,
     Shape,
@@ -57,7 +58,7 @@ from surecount.answers.view.records import (
 from surecount.answers.view.row_sets import RowSet
 from surecount.answers.view.stored_totals import At
 from surecount.answers.view.succession import continue_changes
-from surecount.answers.view.tables import COUNT, END, LATE, LATE_BY, START, Entry, Namespace, Tables
+from surecount.answers.view.tables import Entry, Namespace, Tables
 from surecount.cluster.kafka.partition import TopicPartition, named
 from surecount.errors import SurecountError
 from surecount.history.journal.generations import OtherGenerationError
@@ -261,7 +262,7 @@ class Store:
             adjusted = [
                 (entry, changes)
                 for entry, own in homes
-                if (changes := adjusted_in(self._connection, self.tables, entry, own.totals, own))
+                if (changes := adjusted_in(self._connection, self.tables, entry, own))
             ]
             for rows in staged:
                 rows.add(stamp)
@@ -423,7 +424,7 @@ class Store:
 
     def _check_entries(self, batch: Batch) -> None:
         """Notice new columns. A batch that lacks their measures makes them NULL in its rows, so it must know them."""
-        if batch.totals:
+        if batch.outputs:
             self._notice_growth()
 
     def _notice_growth(self) -> None:
@@ -451,7 +452,7 @@ class Store:
     def _homes(self, batch: Batch) -> list[tuple[Entry, Batch]]:
         """The tables that a batch changes, in a fixed order, each with its part of the batch."""
         homes: dict[str, tuple[Entry, list[Shape]]] = {}
-        for shape in batch.totals:
+        for shape in batch.outputs:
             entry = home_of(shape, self.entries, self._present)
             assert entry is not None
             homes.setdefault(entry.name, (entry, []))[1].append(shape)
@@ -462,41 +463,12 @@ class Store:
     def _stage(self, ordered: Sequence[tuple[Entry, Batch]]) -> Iterator[Staged]:
         """Send the windows and the corrections of each aggregate."""
         for entry, batch in ordered:
-            totals = (one for of_shape in batch.totals.values() for one in of_shape.items())
-            windows = [((*key, start, end), total) for (key, start, end), total in totals]
-            yield self._stage_windows(entry, self.tables.windows(entry), entry.key, windows)
-            names = ["partition", "kafka_offset", *entry.key, START, END, COUNT, LATE_BY]
-            names += [*entry.sums.values(), *entry.parts.values(), entry.partial, *entry.adjustment]
-            corrections = [
-                (
-                    *at, *one.key, one.start, one.end, one.count, one.late_by_ms, *map(one.sums.get, entry.sums),
-                    *map(one.parts.get, entry.parts), one.is_partial,
-                    *((one.adjustment.id, one.adjustment.reason) if one.adjustment else (None, None)),
-                )
-                for *at, one in batch.corrections
-            ]  # fmt: skip
-            if corrections:
-                yield stage(self._connection, self.tables.corrections(entry), names, corrections, summed=False)
-            totals_of_all = batch.over_all_keys(*batch.totals).items()
-            yield self._stage_windows(entry, self.tables.all_keys(entry), (), totals_of_all)
-
-    def _stage_windows(
-        self, entry: Entry, table: Table, key: Sequence[str], totals: Iterable[tuple[tuple[Any, ...], Total]]
-    ) -> Staged:
-        parts = {part: column for part, column in entry.parts.items() if column in table.c}
-        names = [*key, START, END, COUNT, LATE, entry.partial, *entry.sums.values(), *parts.values()]
-        rows = [
-            (
-                *at,
-                one.count,
-                one.late,
-                one.is_partial,
-                *map(one.sums.get, entry.sums),
-                *(parts and map(one.parts.get, parts)),
-            )
-            for at, one in totals
-        ]
-        return stage(self._connection, table, names, rows, summed=True)
+            windows, all_keys, corrections = self.tables.of(entry)
+            if any(batch.ordinary()):
+                yield stage(self._connection, windows, *windows_of(entry, batch), summed=True)
+                yield stage(self._connection, all_keys, *all_keys_of(entry, batch), summed=True)
+            if batch.corrections:
+                yield stage(self._connection, corrections, *corrections_of(entry, batch), summed=False)
 
 
 def check_replaceable(pipeline: str, database: Database) -> None:

@@ -8,10 +8,11 @@ aggregates that the pipeline file no longer has. Tables that begin with ``_`` ar
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from decimal import Decimal
+from itertools import repeat
 from typing import Any
 
 from sqlalchemy import BigInteger, Boolean, Column, Index, Integer, MetaData, Numeric, Table, Text, false, types
@@ -26,7 +27,7 @@ from surecount.history.outputs.roles import Holds
 
 __all__ = [
     "COLUMN_TYPES", "COUNT", "END", "LATE", "LATE_BY", "POSTGRES", "START", "Entry", "Exact", "Moment", "Namespace",
-    "Tables", "exact_column", "lite_number", "moment_of", "names_of", "new_entry",
+    "Tables", "exact_column", "lite_number", "lite_numbers", "moment_of", "names_of", "new_entry",
 ]  # fmt: skip
 
 _MAX_INT64 = (1 << 63) - 1
@@ -88,6 +89,14 @@ def lite_number(value: Amount | None) -> int | str | None:
     if value is None or (type(value) is int and -_MAX_INT64 - 1 <= value <= _MAX_INT64):
         return value
     return format(value, "f") if isinstance(value, Decimal) else str(value)
+
+
+def lite_numbers(values: Sequence[Any]) -> Iterable[int | str | None]:
+    """Apply :func:`lite_number` to a column."""
+    kinds = {*map(type, values)}
+    if kinds == {int} and type(lite_number(min(values))) is type(lite_number(max(values))) is int:
+        return values
+    return map(format, values, repeat("f")) if kinds == {Decimal} else map(lite_number, values)
 
 
 @dataclass(frozen=True)

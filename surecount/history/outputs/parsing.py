@@ -20,7 +20,7 @@ UNREADABLE = (*MALFORMED, UnreadableError)
 
 _MAX_COUNT = 1 << 48
 """No job counts so many records in one window. A larger count would soon overflow the view's, which have 64 bits."""
-_PLAIN = {"aggregate", "key", "start", "end", "count", "sum"}
+PLAIN = {"aggregate", "key", "start", "end", "count", "sum"}
 """The members of most results, which need no look for other measures and marks."""
 _ID = re.compile(r"[a-z]+-[0-9]{1,18}")
 _AS_ZEROS = bytes.maketrans(b"123456789", b"0" * 9)
@@ -68,14 +68,12 @@ def to_json(members: Any) -> bytes:
 
 def read_output(record: Mapping[str, Any]) -> Parsed:
     """Read the members of an output from ``count`` on. Raises UnreadableError, or one of :data:`MALFORMED`."""
-    if record.keys() == _PLAIN and type(count := record["count"]) is int and 0 < count <= _MAX_COUNT:
+    if record.keys() == PLAIN and is_count(count := record["count"]):
         return Total(count, 0, read_sums(record), False, {}), None, None
     if record.get("version", 1) != 1:
         raise UnreadableError("it was written by a newer version of surecount; rebuild the view with that one")
     count, late_by_ms, about = record["count"], record.get("late_by_ms"), record.get("adjustment")
-    if not (
-        type(count) is int and (0 < count <= _MAX_COUNT or (about and late_by_ms == 0 and abs(count) <= _MAX_COUNT))
-    ):
+    if not (is_count(count) or (about and late_by_ms == 0 and type(count) is int and abs(count) <= _MAX_COUNT)):
         raise UnreadableError("its count is out of range")
     if about is not None:
         parts = read_differences(record) | read_unsettled(about)
@@ -86,6 +84,11 @@ def read_output(record: Mapping[str, Any]) -> Parsed:
             raise UnreadableError("its late_by_ms is not an integer of 64 bits")
         total.late = count
     return total, late_by_ms, None
+
+
+def is_count(value: object) -> bool:
+    """Whether a result or an ordinary correction may have this count."""
+    return type(value) is int and 0 < value <= _MAX_COUNT
 
 
 def _adjustment(about: Mapping[str, Any]) -> Adjustment:

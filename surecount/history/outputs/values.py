@@ -61,6 +61,14 @@ def add(one: Amount, other: Amount) -> Amount:
     return EXACT.add(one, other)
 
 
+def add_all(values: Sequence[Any]) -> Amount:
+    """Add one or more sums exactly."""
+    kinds = {*map(type, values)}
+    if kinds == {int}:
+        return sum(values)  # type: ignore[no-any-return]
+    return reduce(EXACT.add if kinds == {Decimal} else add, values)  # type: ignore[no-any-return]
+
+
 def minus(one: Amount, other: Amount) -> Amount:
     """Subtract two sums exactly."""
     if type(other) is Double:

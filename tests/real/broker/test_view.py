@@ -95,6 +95,7 @@ def test_adjustments_are_applied_also_in_a_rebuild(
     """A result comes between a recount's cut and its adjustment, so the view has to read it again."""
     pipeline, _ = shop
     monkeypatch.setattr("surecount.answers.view.fill._BATCH_ADJUSTMENTS", 2)
+    monkeypatch.setattr("surecount.answers.view.fill._AT_ONCE", 1)
     producer, stores = Producer(clients.properties(pipeline.kafka)), members(pipeline)
 
     def write(customer: str, number: int, amount: int, **adjustment: object) -> None:

@@ -72,8 +72,8 @@ FAULTS = {
     ),
     "view_skips_a_record": Planted(
         "surecount.answers.view.fill",
-        "offset_of(message) >= position.next_offset",
-        "offset_of(message) > position.next_offset",
+        "run.since(position.next_offset)",
+        "run.since(position.next_offset + 1)",
     ),
     "audit_passes_changed_rows": Planted("surecount.audit.proofs.view.merged_rows", "if here != there:", "if False:"),
     "audit_excuses_all_after_a_deletion": Planted(

@@ -11,11 +11,12 @@ import pytest
 
 from surecount.answers.view import changes
 from surecount.answers.view import store as store_module
+from surecount.answers.view.batch import Batch
 from surecount.answers.view.changes import changed_rows, read_mark
 from surecount.answers.view.fill import shapes
 from surecount.answers.view.layout import Generation
 from surecount.answers.view.positions import Position
-from surecount.answers.view.records import BEFORE_START, Batch, Missing
+from surecount.answers.view.records import BEFORE_START, Missing
 from surecount.answers.view.store import Store
 from surecount.history.outputs.values import ms_of
 from tests.support.adjusted_view import PARTITIONS, Life, Topics

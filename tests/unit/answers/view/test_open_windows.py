@@ -9,12 +9,13 @@ from itertools import permutations
 import pytest
 
 from surecount.answers.view.answers import Answers, NotYetError
+from surecount.answers.view.batch import Batch
 from surecount.answers.view.database import Database
 from surecount.answers.view.fill import shapes
 from surecount.answers.view.positions import Position
 from surecount.answers.view.publishing.rows import TableRows
 from surecount.answers.view.queries import BadQueryError, parse
-from surecount.answers.view.records import DELETED, Batch, Missing, read_running
+from surecount.answers.view.records import DELETED, Missing, read_running
 from surecount.answers.view.store import Store
 from surecount.history.outputs.values import ms_of
 from tests.support.adjusted_view import RESULTS, Topics

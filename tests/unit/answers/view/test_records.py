@@ -11,7 +11,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from surecount.answers.view.records import Batch, UnreadableError, add, key_text, moment, read
+from surecount.answers.view.batch import Batch
+from surecount.answers.view.batch_rows import windows_of
+from surecount.answers.view.entries import new_entry
+from surecount.answers.view.records import UnreadableError, add, key_text, moment, read
 
 START, END = "2026-01-31T23:59:00Z", "2026-02-01T00:00:00Z"
 
@@ -31,13 +34,13 @@ def record(key: object = None, count: object = 1, sums: object = None, **more: o
 
 def test_a_correction_is_added_and_counted_as_late() -> None:
     batch = Batch()
-    batch.add(("results", 0), 4, record(count=3, sums={"n": 5, "price": "1.50"}))
-    batch.add(("corrections", 1), 9, record(count=2, sums={"n": -1, "price": "0.50"}, late_by_ms=7))
-    [(shape, windows)] = batch.totals.items()
+    batch.add(("results", 0), [4], [record(count=3, sums={"n": 5, "price": "1.50"})])
+    batch.add(("corrections", 1), [9], [record(count=2, sums={"n": -1, "price": "0.50"}, late_by_ms=7)])
+    [(shape, sums)] = batch.sums.items()
     assert shape.key == (("who", str),)
-    [(at, total)] = windows.items()
-    assert at == (("ada",), "2026-01-31T23:59:00.000Z", "2026-02-01T00:00:00.000Z")
-    assert (total.count, total.late, total.sums["n"], str(total.sums["price"])) == (5, 2, 4, "2.00")
+    [row] = zip(*windows_of(new_entry(shape, sums, ()), batch).values, strict=True)
+    assert row[:3] == ("ada", "2026-01-31T23:59:00.000Z", "2026-02-01T00:00:00.000Z")
+    assert (*row[3:7], str(row[7])) == (5, 2, False, 4, "2.00")
     assert batch.ends == {("results", 0): 5, ("corrections", 1): 10}
     assert [(partition, offset) for partition, offset, _ in batch.corrections] == [(1, 9)]
 
@@ -99,8 +102,11 @@ def test_what_is_no_result_is_noted_as_missing(value: bytes | None) -> None:
     with pytest.raises(UnreadableError):
         read(value)
     batch = Batch()
-    batch.add(("results", 0), 4, value)
-    assert (batch.totals, batch.ends) == ({}, {("results", 0): 5})
+    batch.add(("results", 0), [4], [value])
+    assert (batch.outputs, batch.ends) == ({}, {("results", 0): 5})
+    batch = Batch()
+    batch.add(("results", 0), range(1, 7), [*[record(sums={"n": 1})] * 3, value, record(), record()])
+    assert sorted(offset for outputs in batch.ordinary() for offset in outputs.offsets) == [1, 2, 3, 5, 6]
     assert [(one.first_offset, one.last_offset) for one in batch.missing] == [(4, 4)]
 
 

@@ -28,7 +28,8 @@ def test_a_second_view_is_fenced(store: Store, connect: Connect) -> None:
 
 def test_a_refused_batch_leaves_nothing(store: Store) -> None:
     batch = batch_of(record())
-    batch.totals[SHAPE][("ada",), "no time", "no time either"] = batch.totals[SHAPE].popitem()[1]
+    [outputs] = batch.ordinary()
+    outputs.starts, outputs.ends = ["no time"], ["no time either"]
     batch.missing = [Missing("shop.results", 0, 0, 0, "x"), Missing("shop.results", 0, 0, 0, "x")]
     with pytest.raises(RefusedDataError) as caught:
         store.write(batch, {}, ends(batch))

@@ -11,9 +11,9 @@ from sqlalchemy import event
 
 from surecount.answers.view import queries
 from surecount.answers.view.answers import Answers
+from surecount.answers.view.batch import Batch
 from surecount.answers.view.fill import shapes
 from surecount.answers.view.positions import Position
-from surecount.answers.view.records import Batch
 from surecount.answers.view.store import Store
 from surecount.engine.fields.reasons import RejectedError
 from surecount.engine.fields.times import from_rfc3339
@@ -34,9 +34,10 @@ class CountedList(list):
 def test_a_batch_of_many_aggregates_is_divided_once_and_booked_by_one_statement(connect):
     meter, batch = BusyMeter(200, aggregates=6), Batch(corrections=CountedList())
     for (topic, partition), log in meter.topics.messages.items():
-        for message in log if topic == "results" else ():
-            batch.add((topic, partition), message.offset(), message.value())
-            batch.add(("corrections", partition), message.offset(), message.value()[:-1] + b',"late_by_ms":1}')
+        if topic == "results":
+            offsets, results = [message.offset() for message in log], [message.value() for message in log]
+            batch.add((topic, partition), offsets, results)
+            batch.add(("corrections", partition), offsets, [value[:-1] + b',"late_by_ms":1}' for value in results])
     with closing(Store(connect(), "shop", shapes(meter.pipeline))) as store:
         connection, statements = store._connection, []
         event.listen(connection, "before_cursor_execute", lambda *arguments: statements.append(arguments[2]))
