@@ -71,10 +71,14 @@ def _window_names(entry: Entry, parts: Iterable[Part]) -> list[str]:
 
 def _repeated(batch: Batch) -> set[object]:
     """The keys and windows that have several outputs."""
-    outputs = Counter(chain.from_iterable(map(OutputColumns.identities, batch.ordinary())))
-    if len(outputs) == sum(map(len, batch.ordinary())):
+
+    def identities() -> Iterable[object]:
+        return chain.from_iterable(map(OutputColumns.identities, batch.ordinary()))
+
+    # Hashes take much less memory, and mostly all differ.
+    if len({*map(hash, identities())}) == sum(map(len, batch.ordinary())):
         return set()
-    return {identity for identity, number in outputs.items() if number > 1}
+    return {identity for identity, outputs in Counter(identities()).items() if outputs > 1}
 
 
 def _merged(entry: Entry, totals: Iterable[tuple[tuple[object, ...], Total]], parts: Iterable[Part]) -> list[Column]:

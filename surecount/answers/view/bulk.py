@@ -1,18 +1,16 @@
-"""Add many rows to a table: by COPY in PostgreSQL, row by row in SQLite.
+"""Add many rows to a table: first to a temporary one, then by one statement, in which the database merges them.
 
-Rows are sent first, and added later. So no lock waits for a COPY, which lasts as long as TCP needs to notice that its
-client is gone.
+Rows are sent first, and added later. So no lock waits for PostgreSQL's COPY, which lasts as long as TCP needs to notice
+that its client is gone.
 """
 
 from __future__ import annotations
 
 import hashlib
 import uuid
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from itertools import compress
-from operator import itemgetter
-from types import NoneType
+from itertools import batched, chain
 from typing import Any
 
 from sqlalchemy import Boolean, Column, Connection, Table
@@ -26,11 +24,15 @@ from surecount.history.outputs.measures import GUARDS, ROLES, TIMES
 Columns = Sequence[Sequence[Any]]
 
 _FLAGS = {False: 0, True: 1, None: None}
+_VALUES_AT_ONCE = 900
+_NEAREST = "nearest_number({0})"
+_NEAREST_IF_TEXT = f"CASE typeof({{0}}) WHEN 'text' THEN {_NEAREST} ELSE {{0}} END"
+"""It calls Python for no integer, but evaluates its argument twice."""
 
 
 @dataclass(frozen=True)
 class Staged:
-    """Rows for the columns ``names`` of a table: as ``columns``, or in PostgreSQL in the temporary table ``staging``.
+    """Rows for the columns ``names`` of a table. They are in the temporary table ``staging``.
 
     If they are ``summed``, their measures are merged into the rows with the same key and window.
     """
@@ -38,44 +40,22 @@ class Staged:
     connection: Connection
     table: Table
     names: Sequence[str]
-    columns: Columns
     staging: str
     summed: bool
 
     def add(self, stamp: str) -> None:
         """Add the rows of the windows that are kept, with ``stamp`` as the time of their change."""
+        in_postgres = self.connection.dialect.name == POSTGRES
+        into, values = inserting(self.table, self.names, [*map(quoted, self.names)], stamp)
         kept_since: str = self.table.info["entry"].kept_since
-        conflict = merging(self.table, self.names, in_postgres=bool(self.staging)) if self.summed else ""
-        if self.staging:
-            # In the order of the index, so that each of its pages is read once.
-            keys = identity(self.table, in_postgres=True)
-            since = f"WHERE {END} > '{kept_since}'" if kept_since else ""
-            into, values = inserting(self.table, self.names, [*map(quoted, self.names)], stamp)
-            execute(self.connection, f"{into} SELECT {values} FROM {self.staging} {since} ORDER BY {keys}{conflict}")
-            return
-        rows: Iterable[Sequence[Any]] = zip(*map(self._for_sqlite, self.names, self.columns), strict=True)
-        if kept_since:
-            rows = compress(rows, map(kept_since.__lt__, self.columns[self.names.index(END)]))
-        if self.summed:
-            # Neighbours in the index follow each other, so a page is read once for a batch.
-            rows = sorted(rows, key=_order_by(self.columns[0]))
-        driver: Any = self.connection.connection.driver_connection
-        into, values = inserting(self.table, self.names, parameters(self.names), stamp)
-        driver.executemany(f"{into} VALUES ({values}){conflict}", rows)
-
-    def _for_sqlite(self, name: str, values: Sequence[Any]) -> Iterable[Any]:
-        kind = self.table.c[name].type
-        if isinstance(kind, Exact):
-            return lite_numbers(values)
-        # The driver looks for an adapter for each boolean, and for none for an integer.
-        return map(_FLAGS.__getitem__, values) if isinstance(kind, Boolean) else values
-
-
-def _order_by(first: Sequence[Any]) -> Callable[[Sequence[Any]], Any]:
-    """Return the key that sorts rows by their ``first`` column."""
-    if NoneType in {*map(type, first)}:
-        return lambda row: (row[0] is not None, row[0])
-    return itemgetter(0)
+        is_kept = f"{END} > '{kept_since}'" if kept_since else "true"
+        # In the order of the index, so that each of its pages is read once.
+        order = identity(self.table, in_postgres=in_postgres)
+        conflict = merging(self.table, self.names, in_postgres=in_postgres) if self.summed else ""
+        rows = f"SELECT {values} FROM {self.staging} WHERE {is_kept} ORDER BY {order}"
+        execute(self.connection, f"{into} {rows}{conflict}")
+        if not in_postgres:  # which empties it at the commit
+            execute(self.connection, f"DELETE FROM {self.staging}")
 
 
 def parameters(names: Sequence[str]) -> list[str]:
@@ -85,7 +65,7 @@ def parameters(names: Sequence[str]) -> list[str]:
 
 def inserting(table: Table, names: Sequence[str], values: Sequence[str], stamp: str) -> tuple[str, str]:
     """The beginning of an INSERT, and its list of expressions, given the SQL ``values`` of the columns ``names``."""
-    columns = _assignments(table, dict(zip(names, values, strict=True)), f"'{stamp}'")
+    columns = _assignments(table, dict(zip(names, values, strict=True)), f"'{stamp}'", _NEAREST_IF_TEXT)
     return f"INSERT INTO {quoted(table.schema, table.name)} AS t ({_list([*columns])})", ", ".join(columns.values())
 
 
@@ -103,19 +83,19 @@ def merging(table: Table, names: Sequence[str], *, in_postgres: bool) -> str:
 
 def _on_conflict(table: Table, values: Mapping[str, str], *, in_postgres: bool) -> str:
     entry: Entry | None = table.info.get("entry")
-    columns = _assignments(table, values, f"excluded.{quoted(entry.updated_at)}" if entry else "")
+    columns = _assignments(table, values, f"excluded.{quoted(entry.updated_at)}" if entry else "", _NEAREST)
     changes = ", ".join(f"{quoted(name)} = {value}" for name, value in columns.items())
     return f" ON CONFLICT ({identity(table, in_postgres=in_postgres)}) DO UPDATE SET {changes}"
 
 
-def _assignments(table: Table, values: Mapping[str, str], stamp: str) -> dict[str, str]:
+def _assignments(table: Table, values: Mapping[str, str], stamp: str, nearest: str) -> dict[str, str]:
     """The SQL of each column that is written with some values: also both columns of an amount, and the time."""
     columns: dict[str, str] = {}
     for name, value in values.items():
         exact = exact_column(table, name)
         columns[exact] = value
         if exact != name:
-            columns[name] = f"nearest_number({value})"
+            columns[name] = nearest.format(value)
     if entry := table.info.get("entry"):
         columns[entry.updated_at] = stamp
     return columns
@@ -153,22 +133,47 @@ def identity(table: Table, *, in_postgres: bool) -> str:
 
 
 def stage(connection: Connection, table: Table, names: Sequence[str], values: Columns, *, summed: bool) -> Staged:
-    """Send rows to the database. This locks nothing that another view needs."""
-    if connection.dialect.name != POSTGRES:
-        return Staged(connection, table, names, values, "", summed)
-    where = quoted(table.schema, table.name)
-    described = repr((where, names, table.info["entry"].shape))
+    """Send the ``values`` of some columns to the database. This locks nothing that another view needs."""
+    described = repr((quoted(table.schema, table.name), names, table.info["entry"].shape))
     staging = f"staging_{hashlib.sha256(described.encode()).hexdigest()[:16]}"
+    send = _copy if connection.dialect.name == POSTGRES else _send_to_sqlite
+    send(connection, staging, [table.c[name] for name in names], values)
+    return Staged(connection, table, names, staging, summed)
+
+
+def _copy(connection: Connection, staging: str, columns: Sequence[Column[Any]], values: Columns) -> None:
     # Selecting them from the table would lock it, and deadlock with a view that adds a column.
-    columns = ", ".join(f"{quoted(name)} {table.c[name].type.compile(connection.dialect)}" for name in names)
+    typed = ", ".join(f"{quoted(column.name)} {column.type.compile(connection.dialect)}" for column in columns)
     # A session that is ours alone keeps the table: a new one for each batch fills the catalog with dead rows.
     ending = "DROP" if is_pooled(connection) else "DELETE ROWS"
-    execute(connection, f"CREATE TEMP TABLE IF NOT EXISTS {staging} ({columns}) ON COMMIT {ending}")
+    execute(connection, f"CREATE TEMP TABLE IF NOT EXISTS {staging} ({typed}) ON COMMIT {ending}")
     driver: Any = connection.connection.driver_connection
-    with driver.cursor() as cursor, cursor.copy(f"COPY {staging} ({_list(names)}) FROM STDIN") as copy:
+    with driver.cursor() as cursor, cursor.copy(f"COPY {staging} FROM STDIN") as copy:
         for row in zip(*values, strict=True):
             copy.write_row(row)
-    return Staged(connection, table, names, (), staging, summed)
+
+
+def _send_to_sqlite(connection: Connection, staging: str, columns: Sequence[Column[Any]], values: Columns) -> None:
+    execute(connection, f"CREATE TEMP TABLE IF NOT EXISTS {staging} ({_list([column.name for column in columns])})")
+    converted = [_for_sqlite(column, of_column) for column, of_column in zip(columns, values, strict=True)]
+    append_in_sqlite(connection.connection.driver_connection, staging, converted)
+
+
+def _for_sqlite(column: Column[Any], values: Sequence[Any]) -> Iterable[Any]:
+    if isinstance(column.type, Exact):
+        return lite_numbers(values)
+    # The driver looks for an adapter for each boolean, but for no integer.
+    return map(_FLAGS.__getitem__, values) if isinstance(column.type, Boolean) else values
+
+
+def append_in_sqlite(driver: Any, into: str, values: Sequence[Iterable[Any]]) -> None:
+    """Insert the ``values`` of some columns. ``into`` is the SQL of a table, and may list these columns."""
+    width = len(values)
+    one_row = f"({', '.join('?' * width)})"
+    # The driver takes longer to run a statement than SQLite takes to add a row.
+    cells = chain.from_iterable(zip(*values, strict=True))
+    for some in batched(cells, max(1, _VALUES_AT_ONCE // width) * width, strict=False):
+        driver.execute(f"INSERT INTO {into} VALUES {', '.join([one_row] * (len(some) // width))}", some)
 
 
 def quoted(*names: str | None) -> str:

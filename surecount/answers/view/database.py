@@ -29,6 +29,8 @@ _DATA_ERRORS = ("22", "23", "54")
 _CANCELED = "57014"
 _NO_TABLE = ("42P01", "3F000")
 _CACHE_KIB = 64 * 1024
+_PAGE_BYTES = 16 * 1024
+"""SQLite makes system calls for each page that it writes."""
 _CONNECT_S = 5
 _LIMIT = "limit"
 _POOLED = "pooled"
@@ -228,6 +230,7 @@ class Database:
             if self._read_only:
                 connection.execute("PRAGMA query_only = ON")
             else:
+                connection.execute(f"PRAGMA page_size = {_PAGE_BYTES}")  # only a new file takes it
                 _switch_to_wal(connection)
                 # With many keys, a batch changes pages all over the index. Each is written once only if it stays here.
                 connection.execute(f"PRAGMA cache_size = -{_CACHE_KIB}")

@@ -56,7 +56,8 @@ from surecount.history.outputs.values import ms_of
 from surecount.model.config import Pipeline
 from surecount.model.config.generations import REBUILD
 
-_BATCH_RECORDS = 50_000
+_BATCH_RECORDS = 100_000
+"""With many keys, each commit writes most pages of the index again."""
 _AT_ONCE = 1_000
 _BATCH_BYTES = 32 << 20
 _BATCH_S = 0.5

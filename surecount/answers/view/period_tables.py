@@ -10,7 +10,7 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing
 from functools import lru_cache
-from itertools import batched, chain
+from itertools import batched
 from operator import itemgetter
 from types import NoneType
 from typing import Any, NamedTuple, cast
@@ -19,7 +19,7 @@ from sqlalchemy import Connection, Table
 
 from surecount._util.garbage import rare_garbage_collection
 from surecount.answers.view import layout
-from surecount.answers.view.bulk import quoted
+from surecount.answers.view.bulk import append_in_sqlite, quoted
 from surecount.answers.view.database import Database
 from surecount.answers.view.entries import shape_of
 from surecount.answers.view.key_types import KeyValue
@@ -41,7 +41,6 @@ _ROWS_AT_ONCE = 4_000
 _SETTINGS = ("journal_mode = OFF", "synchronous = OFF", "cache_size = -2048")
 _PLAIN = {"string": '"([^"]*+)"', "int": "(-?+[0-9]{1,18}+)", "decimal": '"([-.0-9]++)"'}
 """For each type, the values that SQLite stores as a statement writes them."""
-_VALUES_AT_ONCE = 900
 
 
 class _Columns(NamedTuple):
@@ -274,9 +273,4 @@ class _Filling:
                 values = [of_row.get(part) for of_row in columns.parts]
                 by_name[name] = [*map(lite_number, values)] if isinstance(table.c[name].type, Exact) else values
         names = ", ".join(quoted(exact_column(table, name)) for name in by_name)
-        one_row = f"({', '.join('?' * len(by_name))})"
-        # The driver takes longer to run a statement than SQLite takes to add a row.
-        cells = chain.from_iterable(zip(*by_name.values(), strict=True))
-        for some in batched(cells, max(1, _VALUES_AT_ONCE // len(by_name)) * len(by_name), strict=False):
-            places = ", ".join([one_row] * (len(some) // len(by_name)))
-            self._driver.execute(f"INSERT INTO {quoted(table.name)} ({names}) VALUES {places}", some)
+        append_in_sqlite(self._driver, f"{quoted(table.name)} ({names})", [*by_name.values()])

@@ -97,11 +97,10 @@ def test_rows_are_the_merged_totals_of_their_records(by_key: bool) -> None:
 
         names, columns = (windows_of if by_key else all_keys_of)(entry, batch)
         parts = [part for part, name in entry.parts.items() if name in names]
-        expected = [
-            (*at, total.count, total.late, total.is_partial, *map(total.sums.get, entry.sums))
-            + tuple(map(total.parts.get, parts))
-            for at, total in totals.items()
-        ]
+        expected = []
+        for at, total in totals.items():
+            measures = [*map(total.sums.get, entry.sums), *map(total.parts.get, parts)]
+            expected.append((*at, total.count, total.late, total.is_partial, *measures))
         assert sorted(zip(*columns, strict=True)) == sorted(expected), seed
 
 
