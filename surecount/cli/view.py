@@ -15,14 +15,14 @@ from surecount._util.wording import plural
 from surecount.answers.view import places
 from surecount.answers.view.access import ensure_token
 from surecount.answers.view.answers import Answers
-from surecount.answers.view.fill import check_rebuild, fill_once, rebuild
+from surecount.answers.view.fill import fill_once
+from surecount.answers.view.rebuilding import check_rebuild, rebuild
 from surecount.answers.view.stores import Filling, Member, members
 from surecount.cli.console import Directory, FlinkUrl, PipelineFile, err, listen_address, out
 from surecount.cli.deadline import ending_within
 from surecount.cli.generations import each_generation, followed
 from surecount.cli.login import print_link
 from surecount.cli.notes import print_note
-from surecount.cli.page_health import Health
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.kafka.kept import keeping
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY
@@ -202,9 +202,10 @@ def serving(
     pipeline: Pipeline, file: Path, listen: str, flink: Flink | None, audits: Path | None = None
 ) -> Iterator[tuple[str, Path]]:
     """Serve the page and the API of a pipeline ``file`` within the block. Yields the address and the token's file."""
-    # A view without a page needs no web server.
+    # A view without a page needs no web server, and no checks of health.
     from surecount._util import http_server
     from surecount.answers.view.server import application
+    from surecount.cli.page_health import Health
 
     host, port = listen_address(listen)
     token_file = ensure_token(pipeline, file)

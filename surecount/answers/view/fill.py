@@ -19,7 +19,6 @@ from confluent_kafka import TopicPartition as ClientPartition
 from surecount._util import clock
 from surecount._util.garbage import give_back_memory, rare_garbage_collection
 from surecount._util.waiting import WaitTimeoutError
-from surecount._util.wording import plural
 from surecount.answers.view.batch import Batch
 from surecount.answers.view.committed_ends import CommittedEnds
 from surecount.answers.view.database import Database, RefusedDataError, UnavailableError
@@ -27,12 +26,11 @@ from surecount.answers.view.entries import shape_of
 from surecount.answers.view.fetching import Run, end_of_partition, halves, runs_of
 from surecount.answers.view.layout import FIRST, Generation
 from surecount.answers.view.looking import Looks
-from surecount.answers.view.positions import Position, Positions, read_progress
+from surecount.answers.view.positions import Position, Positions
 from surecount.answers.view.publishing.duty import Duty, Publishing
 from surecount.answers.view.records import BEFORE_START, DELETED, Missing, Shape, Wanted, format_ms
 from surecount.answers.view.running_reader import RunningReader
-from surecount.answers.view.store import FencedError, Store, drop_spare
-from surecount.answers.view.switch_trial import check_switch
+from surecount.answers.view.store import FencedError, Store
 from surecount.answers.view.waiting_results import WaitingResults
 from surecount.cluster.breaker import Breaker
 from surecount.cluster.kafka import topics
@@ -475,32 +473,3 @@ def fill_once(pipeline: Pipeline, database: Database, *, is_doubted: bool = Fals
                 session.step()
                 session.waiting.check()
             return session.store.missing()
-
-
-def check_rebuild(pipeline: Pipeline, database: Database) -> None:
-    """Raise SurecountError if the present tables hold results that Kafka has deleted: a rebuild would lose them."""
-    read, missing = read_progress(database, pipeline.name)
-    kept, ids = topics.offsets(pipeline.kafka, pipeline.topics.all), topics.ids_of(pipeline.kafka, pipeline.topics.all)
-    for topic_partition, position in read.items():
-        low, high = kept.get(topic_partition, (0, 0))
-        is_same = position.is_in(ids.get(topic_partition[0]), high)
-        gone = min(low, position.next_offset) if is_same else position.next_offset
-        never_read = [one for one in missing if one.is_of(topic_partition) and one.last_offset < gone]
-        held = gone - sum(one.last_offset - one.first_offset + 1 for one in never_read)
-        if held > 0:
-            raise SurecountError(
-                f"Kafka has deleted up to {plural(held, 'records')} of {named(topic_partition)} that are in "
-                f"{database}: a rebuild would lose them",
-                "keep the present tables, or add --accept records_gone",
-            )
-
-
-def rebuild(pipeline: Pipeline, database: Database) -> None:
-    """Fill new tables from all that Kafka has, and replace the present ones with them."""
-    check_switch(pipeline, shapes(pipeline), database)
-    drop_spare(pipeline.name, database)  # an earlier rebuild may have been killed
-    with Session(pipeline, database, is_spare=True) as session:
-        while not session.is_complete:
-            session.step()
-            session.waiting.check()
-        session.store.replace_main()

@@ -24,7 +24,7 @@ from surecount.answers.view.records import (
     read_times,
     stored_keys,
 )
-from surecount.history.outputs.parsing import MALFORMED, parse
+from surecount.history.outputs.parsing import MALFORMED, parse_all
 from surecount.history.outputs.total_columns import Column, TotalColumns, member, members, read_outputs, taken
 
 type Times = tuple[str, str]
@@ -110,7 +110,7 @@ def read_columns(partition: int, offsets: Sequence[int], values: Column) -> Iter
 
 def _read_all(partition: int, offsets: Sequence[int], values: Column) -> list[OutputColumns]:
     try:
-        records = [*map(parse, values)]
+        records = parse_all(values)
         alike = _rows_by_form(records).values()
         return [_read_alike(partition, taken(offsets, rows), taken(records, rows)) for rows in alike]
     except MALFORMED as error:

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
 
@@ -59,6 +60,14 @@ def parse(value: bytes) -> dict[str, Any]:
     except orjson.JSONDecodeError:
         pass
     return _DECODER.decode(value.decode())  # type: ignore[no-any-return]
+
+
+def parse_all(values: Sequence[bytes]) -> list[dict[str, Any]]:
+    """Apply :func:`parse` to many values, with one search for long numbers."""
+    if _LONG_NUMBER not in b" ".join(values).translate(_AS_ZEROS):
+        with suppress(orjson.JSONDecodeError):
+            return [*map(orjson.loads, values)]
+    return [*map(parse, values)]
 
 
 def to_json(members: Any) -> bytes:

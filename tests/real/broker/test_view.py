@@ -20,9 +20,10 @@ from surecount._util.waiting import wait_until
 from surecount.answers.view import reports
 from surecount.answers.view.answers import Answers
 from surecount.answers.view.contents import read_contents
-from surecount.answers.view.fill import Session, check_rebuild, fill_once, rebuild
+from surecount.answers.view.fill import Session, fill_once
 from surecount.answers.view.positions import read_progress
 from surecount.answers.view.queries import parse
+from surecount.answers.view.rebuilding import check_rebuild, rebuild
 from surecount.answers.view.reports import Report
 from surecount.answers.view.stores import Filling, members
 from surecount.audit.proofs.view.tables import TableAudit
