@@ -86,7 +86,7 @@ def test_columns_have_what_each_record_has_alone() -> None:
 @pytest.mark.parametrize("by_key", [True, False])
 def test_rows_are_the_merged_totals_of_their_records(by_key: bool) -> None:
     for seed in range(200):
-        values = drawn(seed, ORDINARY)
+        values = [record(), *filter(alone, drawn(seed, ORDINARY))]
         batch = batch_of(*values)
         [(shape, wanted)] = batch.sums.items()
         entry = new_entry(shape, wanted, ())
