@@ -9,12 +9,13 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from decimal import Decimal
 from functools import cached_property
-from itertools import batched, compress, groupby
+from itertools import batched, compress, count, groupby
 from typing import Any, cast
 
-import orjson
+import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
+from numpy.typing import NDArray
 
 from surecount.feed.encoders.types import Declared
 from surecount.model.spec import SCHEMA_MEMBER
@@ -29,15 +30,15 @@ _DECODER = json.JSONDecoder(parse_int=str.encode, parse_float=str.encode, parse_
 _NUMBER = re.compile(r"[-+]?(\d{1,400}\.?\d{0,400}|\.\d{1,400})([eE][-+]?\d{1,3})?", re.ASCII)
 _INTEGER = re.compile(r"(0|[1-9]\d{0,14})(\.0+)?", re.ASCII)
 _WORD = re.compile(r"[A-Z]+(?![a-z])|[A-Z]?[a-z]+|\d+")
-_UNNAMEABLE = re.compile(r"[\x00-\x1f\x7f-\x9f\ud800-\udfff]|^$|.{1001}")
+UNNAMEABLE = re.compile(r"[\x00-\x1f\x7f-\x9f\ud800-\udfff]|^$|.{1001}")
 _KINDS = {"enum": "string", "bytes": "string", "uuid": "string", "map": "object", "record": "object"}
 _NUMERIC = {"int", "decimal", "float"}
 _SCALARS = frozenset({str, bytes, bool})
-_MANY_TEXTS = 200
+MANY_TEXTS = 200
 _BATCH = 500
 _DEEPEST = 8
 # Objects that map ids to values would make a field of each id.
-_MOST_FIELDS = 2_000
+MOST_FIELDS = 2_000
 
 
 def text_of(value: Value) -> str:
@@ -92,6 +93,12 @@ class Column:
         return Counter(self.values)
 
     @cached_property
+    def codes(self) -> NDArray[np.int64]:
+        """A number below ``len(values)`` for each value. Equal values get equal numbers."""
+        first: dict[Value, int] = {}
+        return np.fromiter(map(first.setdefault, self.values, count()), np.int64, len(self.values))
+
+    @cached_property
     def types(self) -> set[type]:
         """The Python types of the values."""
         return {*map(type, self.counts)}
@@ -104,7 +111,7 @@ class Column:
     @cached_property
     def arrow_texts(self) -> pa.Array | None:
         """``texts`` as an array, if they are so many that this pays, and are all valid Unicode."""
-        if len(self.counts) < _MANY_TEXTS:
+        if len(self.counts) < MANY_TEXTS:
             return None
         try:
             return pa.array(self.texts, pa.string())
@@ -206,8 +213,8 @@ class Column:
         if self.types == {str}:
             return "string"
         types: Counter[Any] = Counter()
-        for value, count in self.counts.items():
-            types[value if isinstance(value, type) else type(value)] += count
+        for value, times in self.counts.items():
+            types[value if isinstance(value, type) else type(value)] += times
         names = {str: "string", bytes: "float", bool: "bool", list: "array", dict: "object"}
         return names[types.most_common(1)[0][0]] if types else "null"
 
@@ -217,20 +224,18 @@ def names_of(columns: Sequence[Column]) -> str:
     return ", ".join(column.name for column in columns[:5]) + (", …" if len(columns) > 5 else "")
 
 
-def columns_of(records: Iterable[bytes], *, has_only_texts: bool = False) -> tuple[list[Column], int]:
+def columns_of(records: Iterable[bytes]) -> tuple[list[Column], int]:
     """Return the fields in the order of their first occurrence, and the number of records that are JSON objects.
 
-    Rows are numbered among all records. Objects are opened, and arrays are not. ``has_only_texts`` lets a faster
-    parser read the rows of a table: it would round numbers.
+    Rows are numbered among all records. Objects are opened, and arrays are not.
     """
-    parse = orjson.loads if has_only_texts else _parsed
     fields = _Fields()
     total = 0
     for batch in batched(enumerate(records), _BATCH, strict=False):
         objects = []
         for row, record in batch:
             try:
-                members = parse(record)
+                members = _parsed(record)
             except (ValueError, RecursionError):
                 continue
             if type(members) is dict:
@@ -273,13 +278,13 @@ class _Fields:
                 self._extend(parts, (), ())
             else:
                 self._extend(parts, (row,), (type(value) if isinstance(value, list | dict) else value,))
-        if inner and len(self.objects) < _MOST_FIELDS:
+        if inner and len(self.objects) < MOST_FIELDS:
             self.objects.add(parts)
         self.add(inner, parts)
 
     def _extend(self, parts: tuple[str, ...], rows: Sequence[int], values: Sequence[Value]) -> None:
         if (column := self.columns.get(parts)) is None:
-            if len(self.columns) >= _MOST_FIELDS or any(map(_UNNAMEABLE.search, parts)):
+            if len(self.columns) >= MOST_FIELDS or any(map(UNNAMEABLE.search, parts)):
                 return
             column = self.columns[parts] = Column(parts)
         column.rows += rows

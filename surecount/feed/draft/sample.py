@@ -17,6 +17,7 @@ from surecount.cluster.kafka.reader import partition_of
 from surecount.errors import SurecountError
 from surecount.feed.draft import cloudevents, connect, schemas, table_options
 from surecount.feed.draft.columns import Column, columns_of
+from surecount.feed.draft.table_sample import columns_of_rows
 from surecount.feed.send import unpack
 from surecount.feed.send.forms import Expected, Form
 from surecount.feed.send.lines import opened
@@ -170,7 +171,10 @@ def _of_records(
     if not records:
         raise SurecountError(f"{name} has no records", "without a sample, `surecount new NAME` writes an example")
     events = cloudevents.recognized(records, envelopes)
-    columns, objects = columns_of(events.documents if events else records, has_only_texts=is_table and not events)
+    if is_table and not events:
+        columns, objects = columns_of_rows(records)
+    else:
+        columns, objects = columns_of(events.documents if events else records)
     if not objects:
         raise SurecountError(
             f"no record of {name} is a JSON object; the first is {records[0][:60]!r}",

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import shlex
 from collections.abc import Iterator, Sequence
-from itertools import combinations, count, repeat
+from itertools import combinations, repeat
 from typing import NamedTuple
 
 import numpy as np
@@ -92,9 +92,8 @@ def counters(
 
 def _codes(field: Column, rows: int) -> Ints:
     """A number below ``rows`` for the value in each row, or ``rows`` for none. Equal values get equal numbers."""
-    first: dict[Value, int] = {}
     codes = np.full(rows, rows, np.int64)
-    codes[field.rows] = [*map(first.setdefault, field.values, count())]
+    codes[field.rows] = field.codes
     return codes
 
 
