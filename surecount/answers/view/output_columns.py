@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import dataclass
-from itertools import repeat
+from itertools import chain, repeat
 from typing import Any, NamedTuple
 
 from surecount.answers.view.records import (
@@ -58,9 +58,7 @@ class OutputColumns:
     @property
     def wanted(self) -> Iterator[Wanted]:
         """What needs a column in their tables. It may repeat."""
-        yield from self.totals.sums
-        for parts in filter(None, self.totals.parts):
-            yield from parts
+        return chain(self.totals.sums, *filter(None, self.totals.parts))
 
     def only(self, rows: Sequence[int]) -> OutputColumns:
         """Return some of the rows."""
@@ -128,9 +126,9 @@ def _rows_by_form(records: Column) -> dict[Any, Sequence[int]]:
 def _read_alike(partition: int, offsets: Sequence[int], records: Column) -> OutputColumns:
     totals, late_by_ms, adjustments = read_outputs(records)
     shape = read_shape(records[0])
-    if any(totals.parts) or any(adjustments):
-        for parts, adjustment in zip(totals.parts, adjustments, strict=True):
-            check_measures(parts, adjustment)
+    check_measures({*chain.from_iterable(filter(None, totals.parts))}, None)
+    for adjustment in filter(None, adjustments):
+        check_measures((), adjustment)
     key = [stored_keys(column, len(shape.key)) for column in members(member(records, "key")).values()]
     starts, ends = _read_times(member(records, "start"), member(records, "end"))
     return OutputColumns(shape, partition, offsets, key, starts, ends, totals, late_by_ms, adjustments)

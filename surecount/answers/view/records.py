@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import lru_cache
 from itertools import repeat
@@ -177,7 +177,7 @@ def read_times(start: str, end: str) -> tuple[str, str]:
     return start, end
 
 
-def check_measures(parts: Parts, adjustment: Adjustment | None) -> None:
+def check_measures(parts: Collection[Part], adjustment: Adjustment | None) -> None:
     """Raise UnreadableError if a measure besides an output's own sums cannot have a column."""
     if parts:
         _check_names(*{name for _, name in parts})

@@ -21,7 +21,7 @@ UNREADABLE = (*MALFORMED, UnreadableError)
 
 _MAX_COUNT = 1 << 48
 """No job counts so many records in one window. A larger count would soon overflow the view's, which have 64 bits."""
-PLAIN = {"aggregate", "key", "start", "end", "count", "sum"}
+_PLAIN = {"aggregate", "key", "start", "end", "count", "sum"}
 """The members of most results, which need no look for other measures and marks."""
 _ID = re.compile(r"[a-z]+-[0-9]{1,18}")
 _AS_ZEROS = bytes.maketrans(b"123456789", b"0" * 9)
@@ -77,7 +77,7 @@ def to_json(members: Any) -> bytes:
 
 def read_output(record: Mapping[str, Any]) -> Parsed:
     """Read the members of an output from ``count`` on. Raises UnreadableError, or one of :data:`MALFORMED`."""
-    if record.keys() == PLAIN and is_count(count := record["count"]):
+    if has_plain_members(record) and is_count(count := record["count"]):
         return Total(count, 0, read_sums(record), False, {}), None, None
     if record.get("version", 1) != 1:
         raise UnreadableError("it was written by a newer version of surecount; rebuild the view with that one")
@@ -93,6 +93,11 @@ def read_output(record: Mapping[str, Any]) -> Parsed:
             raise UnreadableError("its late_by_ms is not an integer of 64 bits")
         total.late = count
     return total, late_by_ms, None
+
+
+def has_plain_members(record: Mapping[str, Any]) -> bool:
+    """Whether an output has only the members that each one has."""
+    return record.keys() == _PLAIN
 
 
 def is_count(value: object) -> bool:

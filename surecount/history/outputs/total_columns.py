@@ -10,7 +10,7 @@ from operator import itemgetter
 from typing import Any
 
 from surecount.history.outputs.measures import Part, Parts, merged
-from surecount.history.outputs.parsing import PLAIN, Adjustment, is_count, read_output
+from surecount.history.outputs.parsing import Adjustment, has_plain_members, is_count, read_output
 from surecount.history.outputs.totals import Total
 from surecount.history.outputs.values import add_all, summand
 
@@ -80,7 +80,7 @@ def read_outputs(records: Sequence[Mapping[str, Any]]) -> ParsedColumns:
     """Read outputs that have the same members and the same sums. Returns and raises as ``read_output``."""
     counts = member(records, "count")
     # Only further members, or a count that needs them, make it necessary to look at each record.
-    if records[0].keys() != PLAIN or {*map(type, counts)} != {int} or not all(map(is_count, {*counts})):
+    if not has_plain_members(records[0]) or {*map(type, counts)} != {int} or not all(map(is_count, {*counts})):
         totals, late_by_ms, adjustments = zip(*map(read_output, records), strict=True)
         return TotalColumns.of(totals), late_by_ms, adjustments
     size = len(records)
