@@ -164,7 +164,7 @@ class Session:
         return complete_ms if self._running is None else min(complete_ms, self._running.complete_ms)
 
     def step(self) -> bool:
-        """Read for up to half a second, and write what was read. Returns whether anything was written."""
+        """Wait for records for up to half a second, and write them. Returns whether anything was written."""
         runs = self._read()
         if self._assigned is not None:
             # These records may be of the time before. They are read again, from the positions in the database.
@@ -257,8 +257,7 @@ class Session:
         runs: list[Run] = []
         records, size, until = 0, 0, clock.monotonic() + _BATCH_S
         while self._assigned is None and records < _BATCH_RECORDS and size < _BATCH_BYTES:
-            if (left := until - clock.monotonic()) <= 0:
-                break
+            left = max(until - clock.monotonic(), 0)
             is_silent = self._looks.is_silent and (self._running is None or self._running.is_silent)
             messages = self._consumer.consume(_AT_ONCE, left if is_silent else min(left, 0.1))
             for run in self._runs_of(messages):
@@ -270,8 +269,9 @@ class Session:
                     runs.append(unread)
                     records += max(len(unread.records), 1)
                     size += unread.size
-            if self._running and len(messages) < _AT_ONCE:
-                break  # running totals must not wait for a full batch
+            # A backlog fills the batch, also on a slow machine. Running totals must not wait for a full one.
+            if len(messages) < _AT_ONCE and (self._running or not left):
+                break
         return runs
 
     def _runs_of(self, messages: Sequence[Message]) -> Iterator[Run]:

@@ -12,7 +12,7 @@ from typing import Any
 from surecount.history.outputs.measures import Part, Parts, merged
 from surecount.history.outputs.parsing import Adjustment, has_plain_members, is_count, read_output
 from surecount.history.outputs.totals import Total
-from surecount.history.outputs.values import add_all, summand
+from surecount.history.outputs.values import add_all, amount, summand
 
 type Column = Sequence[Any]
 
@@ -90,7 +90,10 @@ def read_outputs(records: Sequence[Mapping[str, Any]]) -> ParsedColumns:
 
 
 def _summands(values: Column) -> Column:
-    return values if {*map(type, values)} == {int} else [*map(summand, values)]
+    kinds = {*map(type, values)}
+    if kinds == {int}:
+        return values
+    return [*map(amount if kinds == {str} else summand, values)]
 
 
 def member(objects: Iterable[Mapping[str, Any]], name: str) -> Column:
