@@ -61,7 +61,6 @@ def _tenth(title: str, run: Callable[[Workload], Cost]) -> Case:
 
 _AUDIT = Program("`audit --fresh`", commands.audit)
 _AUDIT_OF_ROWS = Program("`audit --fresh`, many rows", commands.audit_of_rows)
-_EXPLAIN_ALL = Program("`explain --json`", commands.explain_all)
 _SEND = Program("`send`, JSON Lines", partial(commands.send, form="jsonl"))
 _TOP = Program("`query`, top ten", commands.top_of_view)
 _TOP_OF_PERIOD = Program("`query --period`, top ten", commands.top_of_period)
@@ -87,7 +86,10 @@ GOALS = {
 }
 """The cases that run in several rounds."""
 
-CASES = GOALS | {
+CASES = {
+    # First, since later cases close its month.
+    "audit-rows": Case(_AUDIT_OF_ROWS),
+    **GOALS,
     "check": _case("`check`", commands.check),
     "python-check": _case("`sc.check`", functions.check),
     "size": _case("`size`", commands.size),
@@ -107,14 +109,9 @@ CASES = GOALS | {
     "client-submit": _case("`Client.submit`", partial(functions.on_bills, method="submit")),
     "client-stop": _case("`Client.stop`", partial(functions.on_bills, method="stop")),
     "audit": Case(_AUDIT),
-    "audit-rows": Case(_AUDIT_OF_ROWS),
-    "explain-json": Case(_EXPLAIN_ALL, _AUDIT, streams=True),
+    "explain-json": _case("`explain --json`", commands.explain_all, _AUDIT, streams=True),
     "explain-csv": _case("`explain --csv`", commands.explain_csv, _AUDIT, streams=True),
-    "client-explain": _case("`Client.explain`", functions.explain, _EXPLAIN_ALL),
     "rejects-count": _case("`rejects count`", commands.count_rejects),
-    "rejects-list": _case("`rejects list --json`", commands.list_rejects),
-    "client-count-rejects": _case("`Client.count_rejects`", functions.count_rejects),
-    "client-rejects": _case("`Client.rejects`", functions.list_rejects),
     "query-top": Case(_TOP),
     "query-json": Case(_QUERY_JSON, _PLAIN_CSV, streams=True),
     "query-parquet": _case("`query --parquet`", commands.query_parquet, _PLAIN_CSV, streams=True),
@@ -144,7 +141,12 @@ CASES = GOALS | {
     "savepoint": _tenth("`savepoint`", life.savepoint),
     "snapshots-list": _tenth("`snapshots list`", life.list_snapshots),
     "client-audit": _tenth("`Client.audit`", life.audit),
+    "client-explain": _tenth("`Client.explain`", life.explain),
+    "rejects-list": _tenth("`rejects list --json`", life.list_rejects),
+    "client-rejects": _tenth("`Client.rejects`", life.client_rejects),
+    "client-count-rejects": _tenth("`Client.count_rejects`", life.count_rejects),
     "client-close": _tenth("`Client.close`", life.close),
+    "audit-closed": _tenth("`audit --fresh`, a closed month", life.audit_closed),
     "client-periods": _tenth("`Client.periods`", life.periods),
     "client-journal": _tenth("`Client.journal`", life.journal),
     "client-export": _tenth("`Client.export_period`", life.export_period),

@@ -69,13 +69,6 @@ def count_rejects(work: Workload) -> Cost:
     return cost
 
 
-def list_rejects(work: Workload) -> Cost:
-    cost = work.on_stack("rejects", "list", work.bills, "--json")
-    offsets = {reject["offset"] for reject in checks.json_lines(work.output)}
-    checks.equal("rejects", len(offsets), work.answers.untimed_lines.total())
-    return cost
-
-
 def new(work: Workload, form: str) -> Cost:
     folder = work.folder / "draft"
     shutil.rmtree(folder, ignore_errors=True)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from benchmarks.breadth import checks
 from benchmarks.breadth.costs import Cost
-from benchmarks.breadth.workload import MONTH_KEYWORDS, Workload
+from benchmarks.breadth.workload import Workload
 
 
 def check(work: Workload) -> Cost:
@@ -35,22 +35,4 @@ def on_bills(work: Workload, method: str) -> Cost:
 def query(work: Workload) -> Cost:
     answer, cost = work.call(work.viewed, "query")
     checks.device_days(work, checks.flat(answer["rows"]))
-    return cost
-
-
-def explain(work: Workload) -> Cost:
-    answer, cost = work.call(work.bills, "explain", key={work.shape.customer: work.shape.large}, **MONTH_KEYWORDS)
-    checks.explanation(work, answer, has_all_records=True)
-    return cost
-
-
-def list_rejects(work: Workload) -> Cost:
-    rejects, cost = work.call(work.bills, "rejects")
-    checks.equal("rejects", len({reject["offset"] for reject in rejects}), work.answers.untimed_lines.total())
-    return cost
-
-
-def count_rejects(work: Workload) -> Cost:
-    counts, cost = work.call(work.bills, "count_rejects")
-    checks.equal("rejects", sum(counts.values()), work.answers.untimed_lines.total())
     return cost

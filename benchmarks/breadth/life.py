@@ -7,7 +7,7 @@ a recount add the others. A cached function changes the pipeline, and so runs on
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from functools import cache
 from pathlib import Path
 
@@ -101,10 +101,44 @@ def audit(work: Workload) -> Cost:
     return cost
 
 
+def explain(work: Workload) -> Cost:
+    answer, cost = work.call(_running(work), "explain", **MONTH_KEYWORDS)
+    counted = sum(record["account"] == "result" for record in answer["records"])
+    checks.equal("verdict and counted records", (answer["verdict"], counted), ("adds_up", work.answers.quick_events))
+    return cost
+
+
+def list_rejects(work: Workload) -> Cost:
+    cost = work.on_stack("rejects", "list", _running(work), "--json")
+    _check_rejects(work, checks.json_lines(work.output))
+    return cost
+
+
+def client_rejects(work: Workload) -> Cost:
+    rejects, cost = work.call(_running(work), "rejects")
+    _check_rejects(work, rejects)
+    return cost
+
+
+def count_rejects(work: Workload) -> Cost:
+    counts, cost = work.call(_running(work), "count_rejects")
+    checks.equal("rejects", sum(counts.values()), work.answers.untimed_lines.total())
+    return cost
+
+
 @cache
 def close(work: Workload) -> Cost:
     closed, cost = work.call(_running(work), "close", name=PERIOD, accept=["open_rejects"], **MONTH_KEYWORDS)
     checks.equal("the count", closed["totals"][AGGREGATE]["count"], work.answers.quick_events)
+    return cost
+
+
+def audit_closed(work: Workload) -> Cost:
+    """The audit now checks each row of the statement, too."""
+    close(work)
+    cost = work.on_stack("audit", work.changing, "--fresh", "--json")
+    report = work.printed()
+    checks.equal("verdict and journal", (report["balanced"], "journal" in report), (True, True))
     return cost
 
 
@@ -302,6 +336,10 @@ def _check_runs(work: Workload, listed: Sequence[checks.Row]) -> None:
 def _check_findings(findings: Sequence[checks.Row]) -> None:
     states = {check["state"] for check in findings}
     checks.equal("passed and failed checks", states & {"ok", "broken", "fail"}, {"ok"})
+
+
+def _check_rejects(work: Workload, rejects: Iterable[checks.Row]) -> None:
+    checks.equal("rejects", len({reject["offset"] for reject in rejects}), work.answers.untimed_lines.total())
 
 
 def _check_replay(work: Workload, outcome: checks.Row) -> None:
