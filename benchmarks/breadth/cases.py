@@ -128,7 +128,6 @@ CASES = {
     "http-search": _case("`/v1/keys.json`", routes.search_keys),
     "http-period": _case("`/v1/AGGREGATE`, a period's top ten", routes.top_of_period, _TOP_OF_PERIOD),
     "http-csv": _case("`/v1/AGGREGATE/csv`, a day", routes.csv_of_day, streams=True),
-    "http-explain": _case("`/v1/AGGREGATE/explain`, a day", routes.explain_day),
     # The life of one pipeline. Each case expects that no later one has run.
     "deploy": _tenth("`deploy`, first", life.deploy),
     "client-deploy": _tenth("`Client.deploy`, no change", life.deploy_again),
@@ -161,6 +160,7 @@ CASES = {
     "adjustments": Case(Program("`query --adjustments`", life.adjustments), streams=True, is_tenth=True),
     "client-view": _tenth("`Client.update_view`", life.update_view),
     "http-corrections": _tenth("`/v1/AGGREGATE/corrections`", routes.corrections),
+    "http-explain": _tenth("`/v1/AGGREGATE/explain`, a day", routes.explain_day),
     "publish": _tenth("`view --once`, publishing", life.publish),
     "rebuild": _tenth("`rebuild`", life.rebuild),
     "client-void": _tenth("`Client.void`", life.void),

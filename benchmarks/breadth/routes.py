@@ -73,8 +73,9 @@ def csv_of_day(work: Workload) -> Cost:
 
 
 def explain_day(work: Workload) -> Cost:
-    """One day, since the route has a time limit."""
-    with _view(work, work.viewed) as server:
+    """One day, and of the smaller pipeline, since the route has a time limit."""
+    life.update_view(work)
+    with _view(work, work.changing) as server:
         answer = orjson.loads(server.ask(f"{_ROWS}/explain", _DAY))
         cost = server.cost()
     expected = "adds_up", pc.sum(_first_day(work)["count"]).as_py()
