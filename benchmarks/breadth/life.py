@@ -7,7 +7,7 @@ a recount add the others. A cached function changes the pipeline, and so runs on
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from functools import cache
 from pathlib import Path
 
@@ -176,7 +176,7 @@ def dismiss(work: Workload) -> Cost:
     close(work)
     third = "--from", _THIRDS[0], "--to", _THIRDS[1]
     cost = work.on_stack("rejects", "dismiss", work.changing, *third, "--note", REASON, "--yes", "--json")
-    checks.equal("dismissed rejects", work.printed()["total"], _rejects_of_third(work, 0))
+    checks.equal("dismissed rejects", work.printed()["total"], _in_third(work.answers.untimed_lines, 0))
     return cost
 
 
@@ -184,7 +184,7 @@ def dismiss(work: Workload) -> Cost:
 def client_dismiss(work: Workload) -> Cost:
     dismiss(work)
     dismissed, cost = work.call(work.changing, "dismiss_rejects", note=REASON, since=_THIRDS[1], until=_THIRDS[2])
-    checks.equal("dismissed rejects", dismissed["total"], _rejects_of_third(work, 1))
+    checks.equal("dismissed rejects", dismissed["total"], _in_third(work.answers.untimed_lines, 1))
     return cost
 
 
@@ -312,9 +312,9 @@ def _statement(work: Workload) -> Path:
     return work.folder / "quick.jsonl"
 
 
-def _rejects_of_third(work: Workload, third: int) -> int:
+def _in_third(by_day: Mapping[str, int], third: int) -> int:
     since, until = _THIRDS[third : third + 2]
-    return sum(lines for day, lines in work.answers.untimed_lines.items() if since <= day < until)
+    return sum(count for day, count in by_day.items() if since <= day < until)
 
 
 def _is_snapshot(uri: str) -> bool:
@@ -343,5 +343,6 @@ def _check_rejects(work: Workload, rejects: Iterable[checks.Row]) -> None:
 
 
 def _check_replay(work: Workload, outcome: checks.Row) -> None:
+    """Of the copies of an event, only one is replayed."""
     replayed = sum(row["count"] for row in outcome["replayed"])
-    checks.equal("replayed rejects", replayed, _rejects_of_third(work, 2))
+    checks.equal("replayed rejects", replayed, _in_third(work.answers.untimed_events, 2))

@@ -79,13 +79,14 @@ type Days = dict[tuple[str, str], Sums]
 class Answers:
     """The right answers. Each event counts once, and ``lines`` includes the copies.
 
-    An event with a negative duration is *untimed*, and some pipelines reject it. ``untimed_lines`` counts these by day.
+    An event with a negative duration is *untimed*, and some pipelines reject it. Two counters have these by day.
     Of the other events, about half are *quick*. ``billed`` has their users by id, if they are the large customer's.
     """
 
     lines: int = 0
     line_units: int = 0
     quick_events: int = 0
+    untimed_events: Counter[str] = field(default_factory=Counter)
     untimed_lines: Counter[str] = field(default_factory=Counter)
     customer_days: Days = field(default_factory=dict)
     device_days: Days = field(default_factory=dict)
@@ -156,6 +157,7 @@ def write_log(shape: Shape, events: int, file: Path) -> Answers:
                 days[cell] = days[cell].plus(sums) if cell in days else sums
 
             if event[shape.duration] < 0:
+                answers.untimed_events[day] += 1
                 answers.untimed_lines[day] += times
                 continue
             answers.quick_events += event[shape.duration] <= MAX_QUICK_DURATION
