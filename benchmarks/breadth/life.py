@@ -275,8 +275,9 @@ def rebuild(work: Workload) -> Cost:
 
 
 def void(work: Workload) -> Cost:
+    recount(work)
     event_id = next(checks.json_lines(work.jsonl))[work.shape.id]
-    voided, cost = work.call(_running(work), "void", ids=[event_id], reason=REASON)
+    voided, cost = work.call(work.changing, "void", ids=[event_id], reason=REASON)
     checks.equal("voided events", voided["taken"], [1])
     return cost
 
