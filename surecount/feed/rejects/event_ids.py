@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
+from operator import itemgetter
 from typing import Any
 
 import numpy as np
@@ -142,7 +143,8 @@ def words(ids: Sequence[bytes]) -> Ids:
 
 
 def _split(ids: Ids) -> list[bytes]:
-    return [pair.tobytes() for pair in ids]
+    listed: list[bytes] = np.frombuffer(ids.tobytes(), "V16").tolist()
+    return listed
 
 
 def _plain_columns(messages: Sequence[Message], fields: Sequence[Field]) -> list[pa.Array] | None:
@@ -152,11 +154,12 @@ def _plain_columns(messages: Sequence[Message], fields: Sequence[Field]) -> list
     """
     columns = []
     try:
-        documents = [orjson.loads(message.value() or b"") for message in messages]
         for field in fields:
-            values = documents
+            # Each document is freed at once: to keep them costs more than to parse them for another field.
+            found: Iterator[Any] = (orjson.loads(message.value() or b"") for message in messages)
             for part in field.place.parts:
-                values = [value[part] for value in values]
+                found = map(itemgetter(part), found)
+            values = [*found]
             if {*map(type, values)} != {_JSON_TYPES.get(field.type)}:
                 return None
             columns.append(pa.array(values, arrow_columns.TYPES[field.type]))

@@ -13,6 +13,9 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from enum import StrEnum
 from functools import cached_property
+from itertools import chain
+
+import numpy as np
 
 from surecount.cluster.kafka import topics
 from surecount.cluster.kafka.partition import TopicPartition
@@ -167,11 +170,12 @@ class OpenItems:
 
     def _add(self, database: sqlite3.Connection, part: list[Reject], selection: Selection) -> None:
         self._recounted.begin_part(part)
-        for reject, times in zip(part, self._times_of(part, selection), strict=True):
+        all_times = self._times_of(part, selection)
+        for reject, times, windows in zip(part, all_times, self._windows(all_times, selection), strict=True):
             digest, content = digest_of(reject), content_of(reject)
             for position in {*replayed_positions(reject)} - {reject.position}:
                 database.execute("INSERT INTO copies VALUES (?, ?)", (position, content))
-            if not (windows := self._windows(times, selection)):
+            if not windows:
                 continue
             lacking = [window for window in windows if not self._is_recounted_in(window, reject)]
             state = self._state(reject, times, lacking)
@@ -191,15 +195,18 @@ class OpenItems:
                 self._decodes = self._searches = False
         return [[stated_time(reject)] for reject in part]
 
-    def _windows(self, times: list[int], selection: Selection) -> list[Span]:
-        """The selected windows of a reject. It has none if it is not selected."""
-        windows = []
+    def _windows(self, all_times: list[list[int]], selection: Selection) -> list[list[Span]]:
+        """The selected windows of each reject, given its times. It has none if it is not selected."""
+        windows: list[list[Span]] = [[] for _ in all_times]
+        owners = [of_reject for of_reject, own in zip(windows, all_times, strict=True) for _ in own]
+        times = [*chain.from_iterable(all_times)]
         for aggregate in self._aggregates if selection.aggregates is None else selection.aggregates:
-            for time in times:
-                start = window_bounds.start(aggregate.window, time)
+            starts = window_bounds.starts(aggregate.window, np.array(times, np.int64))
+            ends = window_bounds.ends(aggregate.window, starts)
+            for of_reject, time, start, end in zip(owners, times, starts.tolist(), ends.tolist(), strict=True):
                 at = time if selection.aggregates is None else start
                 if selection.is_of_any_time or selection.begin <= at < selection.end:
-                    windows.append(Span(aggregate.name, start, window_bounds.end(aggregate.window, time)))
+                    of_reject.append(Span(aggregate.name, start, end))
         return windows
 
     @cached_property

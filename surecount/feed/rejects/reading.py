@@ -53,8 +53,11 @@ class Reject:
 
     def header(self, name: str) -> str:
         """Return the text of the header ``surecount.NAME``, or an empty text."""
-        value = next((value for header, value in self.headers if header == PREFIX + name), None)
-        return (value or b"").decode("utf-8", "backslashreplace")
+        wanted = PREFIX + name
+        for header, value in self.headers:
+            if header == wanted:
+                return (value or b"").decode("utf-8", "backslashreplace")
+        return ""
 
     def number(self, name: str) -> int | None:
         """Return the header ``surecount.NAME`` as an integer of 0 or more, or None."""
