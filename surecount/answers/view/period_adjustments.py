@@ -170,7 +170,7 @@ class _Listing:
 
     def __post_init__(self) -> None:
         self.totals = Totals(self.query.aggregate)
-        self.marks = Marks(self.query.aggregate)
+        self.marks = Marks(self.query.aggregate, self.files.enter_context(Sorted(_MEMORY_BYTES)))
         self._rows = self.files.enter_context(Sorted(_MEMORY_BYTES))
 
     def add(self, row: Row, generation: int) -> None:

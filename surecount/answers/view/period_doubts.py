@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
+from itertools import count, groupby
+from operator import itemgetter
 from typing import Any, NamedTuple
 
+from surecount._util.sorting import Sorted
 from surecount._util.wording import agreeing, plural
 from surecount.answers.view.period_store import key_of
 from surecount.engine.fields.reasons import BEYOND_HORIZON
@@ -23,6 +26,7 @@ INEXACT = "inexact"
 OPEN_REJECTS = "open_rejects"
 REJECTS_GONE = "rejects_gone"
 CODES = (CUT, ROWS_GONE, INEXACT, OPEN_REJECTS, REJECTS_GONE)
+_NO_ENTRY = -1
 
 
 class ListDoubt(NamedTuple):
@@ -32,53 +36,58 @@ class ListDoubt(NamedTuple):
     note: str
 
 
-class _Replacement(NamedTuple):
-    """An adjustment: the number of its entry, and its new measures. These replace the corrections before ``as_of``."""
+type MarkedRow = tuple[bytes, int, int, bool, list[int], list[str]]
+"""A row's key and window, the number of its entry, and its own number. Then whether it has new measures, its offsets,
+and its marks. A late correction has no entry, and its partition and offset. An adjustment's measures replace the
+corrections before its offsets."""
 
-    number: int
-    has_measures: bool
-    marks: list[str]
-    as_of: Sequence[int]
+
+class Inexact(NamedTuple):
+    """What is left after all rows.
+
+    - ``marks``: by mark, the number of rows that no later adjustment has replaced.
+    - ``without_measures``: the keys and windows whose last adjustment lacks the new measures, like each from the view.
+    """
+
+    marks: Counter[str]
+    without_measures: int
 
 
 class Marks:
     """Finds the keys and windows whose measures are not exact after all rows of one generation, in any order."""
 
-    def __init__(self, aggregate: Aggregate) -> None:
+    def __init__(self, aggregate: Aggregate, changes: Sorted[MarkedRow]) -> None:
         self._has_replaced = any(not KINDS[measure.kind].is_additive for measure in aggregate.measures)
-        self._marked: list[tuple[bytes, int, int, list[str]]] = []
-        """Key and window, partition, offset and marks of late corrections."""
-        self._replacements: dict[bytes, _Replacement] = {}
-        """The last one of each key and window."""
+        self._changes = changes
+        self._numbers = count()
 
     def add(self, row: Mapping[str, Any]) -> None:
         """Add a late correction or an adjustment."""
-        if (adjustment := row.get("adjustment")) is None:
-            if marks := _marks_of(row):
-                self._marked.append((_window_of(row), row["partition"], row["offset"], marks))
-            return
-        replacement = _Replacement(
-            number=int(adjustment["id"].rpartition("-")[2]),
-            has_measures="total" in adjustment,
-            marks=_marks_of(adjustment.get("total", {})),
-            as_of=adjustment.get("as_of", {}).get("corrections", ()),
-        )
-        window = _window_of(row)
-        if window not in self._replacements or self._replacements[window].number < replacement.number:
-            self._replacements[window] = replacement
+        if (adjustment := row.get("adjustment")) is not None:
+            entry = int(adjustment["id"].rpartition("-")[2])
+            offsets = [*adjustment.get("as_of", {}).get("corrections", ())]
+            marks = _marks_of(adjustment.get("total", {}))
+            self._changes.extend([(_window_of(row), entry, next(self._numbers), "total" in adjustment, offsets, marks)])
+        elif marks := _marks_of(row):
+            offsets = [row["partition"], row["offset"]]
+            self._changes.extend([(_window_of(row), _NO_ENTRY, next(self._numbers), False, offsets, marks)])
 
-    def remaining(self) -> Counter[str]:
-        """By mark, the number of rows that no later adjustment has replaced."""
-        numbers = Counter(mark for last in self._replacements.values() for mark in last.marks)
-        for window, partition, offset, marks in self._marked:
-            as_of = self._replacements[window].as_of if window in self._replacements else ()
-            if partition >= len(as_of) or offset >= as_of[partition]:
+    def inexact(self) -> Inexact:
+        """Judge each key and window by its last adjustment, and the corrections after that."""
+        numbers: Counter[str] = Counter()
+        without_measures = 0
+        for _, of_window in groupby(self._changes, itemgetter(0)):
+            changes = [*of_window]
+            _, entry, _, has_measures, as_of, marks = max(changes, key=itemgetter(1))
+            if entry == _NO_ENTRY:
+                as_of = []
+            else:
                 numbers.update(marks)
-        return numbers
-
-    def without_measures(self) -> int:
-        """The number of keys and windows whose last adjustment lacks the new measures, like each from the view."""
-        return sum(not last.has_measures for last in self._replacements.values()) if self._has_replaced else 0
+                without_measures += self._has_replaced and not has_measures
+            for *_, (partition, offset), marks in (change for change in changes if change[1] == _NO_ENTRY):
+                if partition >= len(as_of) or offset >= as_of[partition]:
+                    numbers.update(marks)
+        return Inexact(numbers, without_measures)
 
 
 def _marks_of(total: Mapping[str, Any]) -> list[str]:
@@ -103,10 +112,11 @@ def of_lost_rows(close: Close, problem: str | None) -> Iterator[ListDoubt]:
 
 def of_marks(close: Close, span: Span, marks: Marks) -> Iterator[ListDoubt]:
     """The measures that are only bounds, or unknown."""
-    if remaining := marks.remaining():
+    remaining, number = marks.inexact()
+    if remaining:
         note = f"the list is not exact, as rows have marks: {_listed(remaining)}"
         yield ListDoubt(INEXACT, f"{note}; `{recount_command(span, close.zone)}` adds exact ones")
-    if number := marks.without_measures():
+    if number:
         note = f"the new min, max, latest or distinct of {plural(number, 'rows')} is unknown"
         yield ListDoubt(INEXACT, f"{note}; {_settle_by_totals(close)}")
 

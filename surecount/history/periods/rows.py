@@ -55,7 +55,7 @@ def has_float_sum(aggregate: Aggregate) -> bool:
 def dumps(value: Any) -> bytes:
     """Write JSON without white space, with integers of any length, and a Decimal as a number with all its digits."""
     try:
-        return orjson.dumps(value)
+        return bytes(memoryview(orjson.dumps(value)))  # each of orjson's own results holds 4 KiB
     except TypeError:
         if isinstance(value, Mapping):
             return b"{%s}" % b",".join(b"%s:%s" % (orjson.dumps(name), dumps(item)) for name, item in value.items())
