@@ -26,7 +26,7 @@ Columns = Sequence[Sequence[Any]]
 _FLAGS = {False: 0, True: 1, None: None}
 _VALUES_AT_ONCE = 900
 _NEAREST = "nearest_number({0})"
-_NEAREST_IF_TEXT = f"CASE typeof({{0}}) WHEN 'text' THEN {_NEAREST} ELSE {{0}} END"
+_NEAREST_IF_TEXT = "CASE typeof({0}) WHEN 'text' THEN nearest_to_text({0}) ELSE {0} END"
 """It calls Python for no integer, but evaluates its argument twice."""
 
 

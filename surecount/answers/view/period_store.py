@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from operator import methodcaller
 
 from surecount._util.temporary import Folder
 from surecount.answers.view.answers import Answer, Answers
@@ -52,7 +53,7 @@ class Loaded:
 def lines_of(aggregate: Aggregate, statement: Iterable[bytes]) -> Iterator[bytes]:
     """The rows of an aggregate. All of the statement is read, so that its digest is checked."""
     prefix = b'{"aggregate":%s,' % rows.dumps(aggregate.name)
-    return (line for line in statement if line.startswith(prefix))
+    return filter(methodcaller("startswith", prefix), statement)
 
 
 def read_for(pipeline: Pipeline, close: Close, query: Query) -> Iterator[bytes]:

@@ -26,6 +26,7 @@ def register(connection: sqlite3.Connection) -> None:
     # It fails beyond 64 bits, as PostgreSQL does. SQLite's own + would continue with floating-point numbers.
     connection.create_function("count_add", 2, operator.add, deterministic=True)
     connection.create_function("nearest_number", 1, nearest_number, deterministic=True)
+    connection.create_function("nearest_to_text", 1, float, deterministic=True)
     connection.create_function("exact_add", 2, exact_add, deterministic=True)
     connection.create_function("exact_total", 3, exact_total, deterministic=True)
     connection.create_function("exact_order", 1, exact_order, deterministic=True)

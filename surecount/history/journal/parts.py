@@ -7,10 +7,12 @@ killed command are never read. They are found by key, so they stay readable in a
 from __future__ import annotations
 
 import gzip
+import io
 import zlib
 from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
 from hashlib import sha256
+from itertools import chain
 from typing import IO, Any, NamedTuple
 
 from confluent_kafka import KafkaError, KafkaException, Message
@@ -143,12 +145,17 @@ def has_statement(pipeline: Pipeline, close: Stored) -> bool:
 
 def lines_of(parts: Iterable[bytes]) -> Iterator[bytes]:
     """Join pieces of a text, and split it into lines."""
+    return chain.from_iterable(_whole_lines(parts))
+
+
+def _whole_lines(parts: Iterable[bytes]) -> Iterator[list[bytes]]:
     rest = b""
     for part in parts:
-        *lines, rest = (rest + part).split(b"\n")
-        yield from (line + b"\n" for line in lines)
+        lines = io.BytesIO(rest + part).readlines()
+        rest = lines.pop() if lines and not lines[-1].endswith(b"\n") else b""
+        yield lines
     if rest:
-        yield rest
+        yield [rest]
 
 
 def _parts(pipeline: Pipeline, close: Stored, numbers: Sequence[int]) -> Iterator[tuple[int, bytes]]:
