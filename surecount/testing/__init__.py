@@ -21,6 +21,7 @@ from pathlib import Path
 from typing import Any
 
 from surecount import pipelines
+from surecount._util.garbage import rare_garbage_collection
 from surecount.cluster.flink.code import check_decode
 from surecount.feed.encoders.encoder import Writing, with_schema_file
 from surecount.model import config
@@ -115,7 +116,8 @@ def run(
             sent.append(written(one))
     if end:
         stated[len(sent)] = END
-    found = OnePartition(pipeline, sent, stated)
+    with rare_garbage_collection():
+        found = OnePartition(pipeline, sent, stated)
     return Outcome(
         accepted=found.accepted,
         rejects=[Reject(reject.row, reject.reason, reject.detail) for reject in found.rejected],
