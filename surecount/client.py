@@ -604,7 +604,7 @@ class Client:
         - ``wait_s``: wait for unsettled windows that should close within this time.
         - ``since``, ``until``: look for the ids among the events of this time, and not in all topics.
 
-        The outcome has the journal's new ``entries``, the number of records ``taken`` out, the windows that stay
+        The outcome has the journal's new ``entries``, each with the records ``taken`` out, the windows that stay
         ``unsettled``, and the ids that ``may_stay`` in a total because Kafka has deleted records.
         """
         from surecount.cluster.flink.rest import Flink

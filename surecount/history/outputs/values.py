@@ -65,7 +65,7 @@ def add_all(values: Sequence[Any]) -> Amount:
     """Add one or more sums exactly."""
     kinds = {*map(type, values)}
     if kinds == {int}:
-        return sum(values)  # type: ignore[no-any-return]
+        return sum(values)
     return reduce(EXACT.add if kinds == {Decimal} else add, values)  # type: ignore[no-any-return]
 
 
