@@ -172,9 +172,13 @@ def _has_changed(loaded: _Loaded) -> bool:
 
 def _forget_modules(loaded: _Loaded) -> None:
     files = {str(path) for path in loaded.paths.values() if path.exists()}
+    travelling = {str(path) for name, path in loaded.paths.items() if name in loaded.code.files}
     for name, module in [*sys.modules.items()]:
         # Not by getattr, which would load a lazy module.
-        if type(module) is ModuleType and name != "__main__" and vars(module).get("__file__") in files:
+        file = vars(module).get("__file__") if type(module) is ModuleType and name != "__main__" else None
+        # We use the standard library, too, and would not catch the errors of a second copy.
+        is_standard = name.partition(".")[0] in sys.stdlib_module_names and file not in travelling
+        if file in files and not is_standard:
             del sys.modules[name]
     importlib.invalidate_caches()
 
