@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from functools import cached_property, lru_cache
-from itertools import chain
+from itertools import chain, repeat
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import numpy as np
@@ -31,6 +31,7 @@ MISSING = object()
 
 Parts = tuple[str | int, ...]
 _STRING = re.compile(rb'"[^"\\]*+(?:\\.[^"\\]*+)*+(?:"|\\?\Z)', re.DOTALL)
+_ESCAPE = re.compile(rb"\\.", re.DOTALL)
 _MARKS = b'{[}]"'
 _STEPS = bytes.maketrans(_MARKS, np.array([1, 1, -1, -1, 0], np.int8).tobytes())
 _NO_MARKS = bytes(range(256)).translate(None, _MARKS)
@@ -217,7 +218,7 @@ def is_too_deep(text: bytes) -> bool:
         return False
     # Without an escaped quote, the quotes alone tell where strings are.
     if b'\\"' in text:
-        text = _STRING.sub(b"", text)
+        text = _without_escapes(text)
     steps = np.frombuffer(text.translate(_STEPS, _NO_MARKS), np.int8)
     depth, is_in_string = 0, False
     for at in range(0, len(steps), _MARKS_AT_ONCE):
@@ -228,6 +229,13 @@ def is_too_deep(text: bytes) -> bool:
             return True
         depth, is_in_string = depth + depths[-1], in_string[-1]
     return False
+
+
+def _without_escapes(text: bytes) -> bytes:
+    """Escapes are far fewer than strings. But outside of a string, a backslash escapes nothing."""
+    pieces = _ESCAPE.split(text)
+    quotes_before = np.cumsum([*map(bytes.count, pieces[:-1], repeat(b'"'))])
+    return b"".join(pieces) if (quotes_before % 2).all() else _STRING.sub(b"", text)
 
 
 def child(parent: object, part: str | int) -> object:
