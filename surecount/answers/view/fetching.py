@@ -81,6 +81,10 @@ def halves(runs: Sequence[Run]) -> list[Sequence[Run]]:
 
 def sample_of(reject: Reject) -> str:
     """A reject as JSON, with the beginnings of its key and value, and its timestamp in the rejects topic."""
-    shown = replace(reject, key=(reject.key or b"")[:_SAMPLE_BYTES], value=(reject.value or b"")[:_SAMPLE_BYTES])
-    shown = replace(shown, headers=tuple(one for one in shown.headers if one[0].startswith(PREFIX)))
+    shown = replace(
+        reject,
+        key=(reject.key or b"")[:_SAMPLE_BYTES],
+        value=(reject.value or b"")[:_SAMPLE_BYTES],
+        headers=tuple((name, value) for name, value in reject.headers if name.startswith(PREFIX)),
+    )
     return json.dumps(shown.to_dict() | {"written_ms": reject.written_ms})

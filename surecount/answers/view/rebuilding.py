@@ -23,7 +23,8 @@ def check_rebuild(pipeline: Pipeline, database: Database) -> None:
         is_same = position.is_in(ids.get(topic_partition[0]), high)
         gone = min(low, position.next_offset) if is_same else position.next_offset
         never_read = [one for one in missing if one.is_of(topic_partition) and one.last_offset < gone]
-        held = gone - sum(one.last_offset - one.first_offset + 1 for one in never_read)
+        unread = sum(one.last_offset - one.first_offset + 1 for one in never_read)
+        held = gone - unread
         if held > 0:
             raise SurecountError(
                 f"Kafka has deleted up to {plural(held, 'records')} of {named(topic_partition)} that are in "
