@@ -20,6 +20,8 @@ Ints = NDArray[np.int64]
 _FEWEST_RISES = 3
 _RISES_OF_A_COUNTER = 10
 _RISES_PER_RESET = 10
+_OF_ONE_REQUEST = {"sc-bytes", "cs-bytes", "time-taken"}
+"""Amounts that the W3C log format defines for a single request."""
 _MOST_SERIES_FIELDS = 8
 _MOST_PAIRED_FIELDS = 4
 _MOST_COPIES = 10
@@ -68,6 +70,7 @@ def counters(
 
     ``order`` has the rows by their event times.
     """
+    sums = [column for column in sums if column.name not in _OF_ONE_REQUEST]
     if not sums:
         return
     fields = measures.keys(others)[:_MOST_SERIES_FIELDS]

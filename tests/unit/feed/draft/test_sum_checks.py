@@ -108,6 +108,13 @@ def test_a_few_rising_amounts_are_only_a_warning():
     assert "Warning: kwh only rises" in said(drafted(COUNTERS["one"][0][:8]).aggregate, "sum")
 
 
+@pytest.mark.parametrize("name", ["sc-bytes", "cs-bytes", "time-taken"])
+def test_a_field_that_a_web_log_defines_per_request_is_no_counter(name):
+    aggregate = drafted([{"device": "d", name: reading} for reading in READINGS]).aggregate
+    assert aggregate.settings["sum"] == [name]
+    assert "only rises" not in said(aggregate, "sum")
+
+
 def answers(lines, identify, tokens=lambda answer, _line: 100 + answer * 37 % 11):
     rows = [(answer, line) for answer in range(8) for line in range(lines)]
     return [{"uuid": f"l{a}-{n}", "customer": "c", "tokens": tokens(a, n), **identify(a)} for a, n in rows]
