@@ -23,7 +23,7 @@ from surecount.feed.draft import (
     units,
     windows,
 )
-from surecount.feed.draft.columns import Column, names_of, text_of
+from surecount.feed.draft.columns import Column, Value, names_of, text_of
 from surecount.feed.draft.event_time import Times
 from surecount.feed.draft.sample import Sample
 from surecount.feed.draft.table import Table
@@ -38,6 +38,7 @@ _ROUND_MS = (5_000, _MINUTE, 10 * _MINUTE, _HOUR, *(days * _DAY for days in (1, 
 _ROUND_YEARS_MS = tuple(years * 366 * _DAY for years in (2, 5, 10))
 _LONGEST_AHEAD = 365 * _DAY
 _DEFAULT_MAX_VALUE = 1 << 20
+_TEXTLESS: dict[Value, str] = {True: "true", False: "false", list: "[…]", dict: "{…}"}
 _FIELD_PATH: TypeAdapter[str] = TypeAdapter(FieldPath)
 
 
@@ -452,7 +453,7 @@ def _has_other_shape(column: Column, other: Column) -> bool:
 
 def _odd(column: Column) -> str:
     """The commonest value that is not a number."""
-    return "".join(text_of(value)[:40] or column.kind for value, _ in column.other_than_numbers.most_common(1))
+    return "".join(text_of(value)[:40] or _TEXTLESS[value] for value, _ in column.other_than_numbers.most_common(1))
 
 
 def _rounded(ms: int, steps: tuple[int, ...] = _ROUND_MS) -> int:

@@ -115,6 +115,12 @@ def test_a_field_that_a_web_log_defines_per_request_is_no_counter(name):
     assert "only rises" not in said(aggregate, "sum")
 
 
+@pytest.mark.parametrize(("cost", "shown"), [([3, 4], "[…]"), (True, "true"), (False, "false"), ("free", "free")])
+def test_an_amount_that_is_no_number_is_shown(cost, shown):
+    aggregate = drafted([{"cost": 5}, {"cost": cost}, {"cost": 2}]).aggregate
+    assert f"not a number, such as '{shown}', are rejected: 1" in said(aggregate, "sum")
+
+
 def answers(lines, identify, tokens=lambda answer, _line: 100 + answer * 37 % 11):
     rows = [(answer, line) for answer in range(8) for line in range(lines)]
     return [{"uuid": f"l{a}-{n}", "customer": "c", "tokens": tokens(a, n), **identify(a)} for a, n in rows]
