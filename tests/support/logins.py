@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
@@ -15,6 +16,8 @@ from confluent_kafka.admin import (  # type: ignore[attr-defined]
 
 from surecount.cluster.kafka.security import for_librdkafka
 from surecount.cluster.local.stack import Stack
+
+_RENAMED_S = 0.2
 
 
 def admin_of(stack: Stack) -> AdminClient:
@@ -31,7 +34,16 @@ def set_password(stack: Stack, user: str, secret: str) -> None:
 
 
 def kafka_threads() -> set[int]:
-    """The ids of librdkafka's main threads in this process, one for each client. Only Linux lists them."""
+    """The ids of librdkafka's main threads in this process, one for each client. Only Linux lists them.
+
+    A client without a broker keeps starting threads. Each has the name of its main thread until it first runs.
+    """
+    first = _named_like_main_threads()
+    time.sleep(_RENAMED_S)
+    return first & _named_like_main_threads()
+
+
+def _named_like_main_threads() -> set[int]:
     found = set()
     for task in Path("/proc/self/task").glob("*"):
         with suppress(OSError):  # it has just ended
