@@ -17,6 +17,7 @@ from benchmarks.live import reference
 from benchmarks.meter.records import Records, draw, uuids
 from benchmarks.stage import Stage
 from surecount.errors import SurecountError
+from tests.support import reference_meter
 
 _LIMIT_S = 7_200
 _MEASURED = """
@@ -45,7 +46,7 @@ def pipeline_file(on: Stage, name: str) -> Path:
     """Write the file of a pipeline that reads the topic of its name."""
     file = on.folder / f"{name}.toml"
     file.write_text(
-        f'name = "{name}"\n{reference.toml(name)}\n[kafka]\nbootstrap_servers = "{on.stack.bootstrap_servers}"\n'
+        f'name = "{name}"\n{reference_meter.toml(name)}\n[kafka]\nbootstrap_servers = "{on.stack.bootstrap_servers}"\n'
     )
     return file
 
@@ -54,15 +55,19 @@ def fill(on: Stage, topic: str, records: Records, begin_ms: int, end_ms: int) ->
     """Send records, and a later event. Returns the id of an event of an hourly aggregate, and all tokens."""
     drawn = draw(records, end_ms - begin_ms)
     times = drawn.ms + begin_ms
-    with producing(on.stack.bootstrap_servers, topic, reference.PARTITIONS) as send:
+    with producing(on.stack.bootstrap_servers, topic, reference_meter.PARTITIONS) as send:
         for first in range(0, len(drawn.event), SLICE):
             values = reference.values(drawn, drawn.event[first : first + SLICE], times)
             stamps = (drawn.arrival_ms[first : first + SLICE] + begin_ms).tolist()
-            for partition in range(reference.PARTITIONS):
-                send(partition, stamps[partition :: reference.PARTITIONS], values[partition :: reference.PARTITIONS])
-        later = draw(Records(reference.PARTITIONS, seed=2))
-        later_times = np.full(reference.PARTITIONS, end_ms + 600_000)
-        for partition, value in enumerate(reference.values(later, np.arange(reference.PARTITIONS), later_times)):
+            for partition in range(reference_meter.PARTITIONS):
+                send(
+                    partition,
+                    stamps[partition :: reference_meter.PARTITIONS],
+                    values[partition :: reference_meter.PARTITIONS],
+                )
+        later = draw(Records(reference_meter.PARTITIONS, seed=2))
+        later_times = np.full(reference_meter.PARTITIONS, end_ms + 600_000)
+        for partition, value in enumerate(reference.values(later, np.arange(reference_meter.PARTITIONS), later_times)):
             send(partition, [end_ms + 600_000], [value])
     middle = records.events // 2
     row = middle + int(np.argmax(drawn.type[middle:] % 2))

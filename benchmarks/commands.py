@@ -50,7 +50,6 @@ from benchmarks import (
 from benchmarks.breadth.cases import CASES as BREADTH_CASES
 from benchmarks.breadth.run import run as run_breadth
 from benchmarks.cases import CASES
-from benchmarks.drills.run import run as run_drills
 from benchmarks.live import backlog, footprint, smallest
 from benchmarks.live import beside_sql as live
 from benchmarks.live.report import load as load_live_runs
@@ -479,16 +478,6 @@ def breadth_command(
 ) -> None:
     """Measure commands, HTTP routes and Python functions at two sizes, each beside its baseline."""
     run_breadth(context.obj, only or [], size, rounds, random.randrange(10_000) if seed is None else seed)
-
-
-@app.command("drills")
-def drills_command(
-    only: Annotated[
-        list[str] | None, typer.Option(metavar="ALERT", help="Play only the drill of this alert. Repeatable.")
-    ] = None,
-) -> None:
-    """Raise each alert by its cause, and note in docs/about/alert-drills.md when it arrives and ends."""
-    run_drills(only or [])
 
 
 @app.command("life")

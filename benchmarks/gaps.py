@@ -18,7 +18,7 @@ import orjson
 from confluent_kafka import Consumer, KafkaException, TopicPartition
 
 from benchmarks.recovery import STEPS, recovery
-from benchmarks.stage import PARTITIONS, Stage, feeding
+from benchmarks.stage import PARTITIONS, Stage
 from benchmarks.tables import MarkdownTable
 from surecount._util.waiting import wait_until
 from surecount.cli.console import err, out
@@ -27,6 +27,7 @@ from surecount.cluster.kafka.admin import Admin
 from surecount.engine.fields import times
 from surecount.feed.generator.options import Options
 from surecount.model.config import Pipeline
+from tests.support.workspace import feeding
 
 WINDOW_MS = 1_000
 OUT_OF_ORDERNESS_MS = 1_000

@@ -18,7 +18,6 @@ from pathlib import Path
 
 import numpy as np
 
-from benchmarks.live import reference
 from benchmarks.tables import markdown
 from surecount.audit.outputs.offsets.matching import U64
 from surecount.audit.outputs.offsets.origins import OFFSET_BITS
@@ -46,6 +45,7 @@ from surecount.history.dropped import KEPT
 from surecount.history.versions import ConfigVersion
 from surecount.model.config import parse
 from surecount.model.spec import DAY_MS, FOREVER, NEVER
+from tests.support import reference_meter
 
 _EVENTS_PER_MS = 100
 _PARTITIONS = 64
@@ -67,7 +67,7 @@ _RECENT_MS = 2 * DAY_MS + 3_600_000
 
 @cache
 def _versions() -> list[ConfigVersion]:
-    return [ConfigVersion(parse({"name": "large", **tomllib.loads(reference.toml("raw"))}, "the benchmark"))]
+    return [ConfigVersion(parse({"name": "large", **tomllib.loads(reference_meter.toml("raw"))}, "the benchmark"))]
 
 
 @cache

@@ -12,13 +12,14 @@ from typing import Any
 import orjson
 from confluent_kafka import Consumer, Message, TopicPartition
 
-from benchmarks.stage import PARTITIONS, feeding, stage
+from benchmarks.stage import PARTITIONS, stage
 from benchmarks.tables import MarkdownTable
 from surecount.cli.console import err, out
 from surecount.cluster.kafka import clients, topics
 from surecount.engine.fields import times
 from surecount.feed.generator.options import Options
 from surecount.model.config import Pipeline
+from tests.support.workspace import feeding
 
 # 7 s is no multiple of usual checkpoint intervals, so windows end at all phases of one.
 _WINDOW_MS = 7_000

@@ -17,7 +17,7 @@ from benchmarks.peers.flink_sql.peer import FlinkSql
 from benchmarks.peers.on_flink import running
 from benchmarks.peers.work import Work
 from benchmarks.session import check_names
-from benchmarks.stage import PARTITIONS, Stage, feeding, stage
+from benchmarks.stage import PARTITIONS, Stage, stage
 from benchmarks.tables import MarkdownTable
 from surecount._util.waiting import wait_until
 from surecount.cli.console import err, out
@@ -27,6 +27,7 @@ from surecount.feed.generator.options import Options
 from surecount.history.log import KafkaLog
 from surecount.model.config import Pipeline
 from surecount.operate.chaos.long_faults import KAFKA_SETTINGS, LongFaults
+from tests.support.workspace import feeding
 
 _SQL = "flink-sql"
 _PROGRAMS = (_SQL, "surecount")

@@ -11,12 +11,13 @@ from contextlib import ExitStack, contextmanager
 from statistics import median
 
 from benchmarks.sampling import Usage
-from benchmarks.stage import PARTITIONS, TOTALS, Stage, feeding, stage
+from benchmarks.stage import PARTITIONS, TOTALS, Stage, stage
 from benchmarks.tables import MarkdownTable
 from surecount.cli.console import err, out
 from surecount.errors import SurecountError
 from surecount.feed.generator.generate import generate
 from surecount.feed.generator.options import Options
+from tests.support.workspace import feeding
 
 _KEYS = 1_000
 _WARM_UP_S = 60

@@ -13,7 +13,7 @@ from datetime import datetime
 
 from confluent_kafka import Consumer, TopicPartition
 
-from benchmarks.stage import PARTITIONS, Stage, feeding, kafka_only, stage
+from benchmarks.stage import PARTITIONS, Stage, stage
 from benchmarks.tables import MarkdownTable
 from surecount._util.waiting import WaitTimeoutError, wait_until
 from surecount.audit.books.report import Report
@@ -25,6 +25,7 @@ from surecount.cluster.local.spec import SUPERVISOR
 from surecount.cluster.local.stack import Stack
 from surecount.feed.generator.options import Options
 from surecount.model.config import Pipeline
+from tests.support.workspace import feeding, kafka_only
 
 IDLE_AFTER_S = 30
 """The default of ``source.idle_after``."""

@@ -21,6 +21,7 @@ from surecount.cli.console import out
 from surecount.cluster.kafka import consumer_groups, topics
 from surecount.errors import SurecountError
 from surecount.model import config
+from tests.support import reference_meter
 
 _HEADS = "events", "job alone s", "rebuild s", "× the job", "µs an event"
 _WARM_UP_EVENTS = 100_000
@@ -44,7 +45,7 @@ def _measure(on: Stage, events: int, *, rebuilds: bool = True) -> tuple[float, f
     name = f"rebuild{uuid.uuid4().hex[:8]}"
     file = on.folder / f"{name}.toml"
     with filled(on, Records(events), events) as backlog:
-        body = f'{reference.toml(backlog.topic)}\n[kafka]\nbootstrap_servers = "{on.stack.bootstrap_servers}"\n'
+        body = f'{reference_meter.toml(backlog.topic)}\n[kafka]\nbootstrap_servers = "{on.stack.bootstrap_servers}"\n'
         file.write_text(f'name = "{name}"\n{body}')
         began = time.monotonic()
         _command(on, "submit", file)

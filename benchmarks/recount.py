@@ -18,7 +18,7 @@ from benchmarks.cases import CASES, PARTITIONS
 from benchmarks.events import Events, Filled, fill
 from benchmarks.peers.ours.peer import Ours
 from benchmarks.session import Session
-from benchmarks.stage import TOTALS, Stage, feeding
+from benchmarks.stage import TOTALS, Stage
 from benchmarks.tables import markdown
 from benchmarks.truth import Results
 from surecount.cli.console import err, out
@@ -28,6 +28,7 @@ from surecount.engine.fields.times import to_rfc3339
 from surecount.errors import SurecountError
 from surecount.feed.generator.options import Options
 from surecount.model.config import Pipeline
+from tests.support.workspace import feeding
 
 _PIPELINE = """
 [source]

@@ -10,7 +10,6 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Any
 
-from benchmarks.scanner import KafkaRecord, Scanner
 from benchmarks.tables import markdown
 from surecount.engine.decoding import arrivals, rejected
 from surecount.engine.decoding.batches import BatchDecoder
@@ -19,6 +18,7 @@ from surecount.engine.fields.record_batches import read_batch
 from surecount.engine.windowing import combine
 from surecount.model import config
 from surecount.model.spec import SourceTopic, Spec
+from tests.support.scanner import KafkaRecord, Scanner
 
 _START_MS = 1_790_845_200_000
 _TOPICS = (SourceTopic("", "in"),)
@@ -130,7 +130,7 @@ def run(count: int, rounds: int) -> None:
     with Scanner() as scanner:
         for shape in SHAPES:
             spec, records = _spec(shape), [*_records(shape, count)]
-            data, java_s = scanner.batch(spec, records, rounds=rounds + _WARM_ROUNDS)
+            data, java_s = scanner.batch(spec, records), 0.0
             worker_s, rejects = min(python_s(spec, data) for _ in range(rounds))
             totals[shape.name] = java_s + worker_s
             size = sum(len(record.value or b"") for record in records) // count

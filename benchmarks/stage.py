@@ -3,10 +3,8 @@
 from __future__ import annotations
 
 import re
-import shutil
 import subprocess
 import tempfile
-import threading
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
@@ -18,19 +16,14 @@ from typing import Any
 from confluent_kafka.admin import AdminClient
 
 from benchmarks import cases
-from surecount.cli.stack import start
 from surecount.cluster.flink.bounded import wait_until_running
-from surecount.cluster.flink.rest import Flink
-from surecount.cluster.kafka import topics
 from surecount.cluster.local import processes
 from surecount.cluster.local.spec import Role, role_of
 from surecount.cluster.local.stack import Stack
 from surecount.errors import SurecountError
-from surecount.feed.generator.generate import generate
-from surecount.feed.generator.options import Options
-from surecount.model import config
 from surecount.model.config import Job, Pipeline
 from surecount.operate.lifecycle.submit import submit
+from tests.support.workspace import Workspace, workspace
 
 PARTITIONS = cases.PARTITIONS
 TOTALS = """
@@ -52,25 +45,8 @@ interval = "5 s"
 
 
 @dataclass(frozen=True)
-class Stage:
-    """A running stack and a folder for pipeline files."""
-
-    stack: Stack
-    folder: Path
-
-    @property
-    def flink(self) -> Flink:
-        return Flink(self.stack.flink_url)
-
-    def pipeline(self, name: str, toml: str) -> tuple[Pipeline, Path]:
-        """Create a pipeline on this stack, with its topics. ``toml`` has neither name nor ``[kafka]``."""
-        file = self.folder / f"{name}.toml"
-        servers = self.stack.bootstrap_servers
-        file.write_text(f'name = "{name}"\n[kafka]\nbootstrap_servers = "{servers}"\n{toml}', encoding="utf-8")
-        loaded = config.load(file)
-        topics.ensure_source(loaded, PARTITIONS)
-        topics.ensure_outputs(loaded)
-        return loaded, file
+class Stage(Workspace):
+    """A workspace in which jobs are started and timed."""
 
     def start(
         self, pipeline: Pipeline, file: Path, job: Job | None = None, *, bounded: bool = False, parallelism: int = 1
@@ -144,14 +120,8 @@ def stage(slots: int = 2, settings: Mapping[str, str] = MappingProxyType({}), **
 
     ``settings`` are Flink settings, ``options`` those of ``surecount up``.
     """
-    folder = Path(tempfile.mkdtemp(prefix="surecount-bench-"))
-    stack = Stack(folder / "stack", is_owned=True)
-    try:
-        start(stack, slots=slots, kafka_port=0, flink_port=0, flink_settings=settings, **options)
-        yield Stage(stack, folder)
-    finally:
-        stack.down(purge=True)
-        shutil.rmtree(folder)
+    with workspace(slots, settings, **options) as started:
+        yield Stage(started.stack, started.folder)
 
 
 @contextmanager
@@ -159,39 +129,3 @@ def borrowed(directory: Path) -> Iterator[Stage]:
     """Use the running stack in ``directory``, and leave it running."""
     with tempfile.TemporaryDirectory(prefix="surecount-bench-") as folder:
         yield Stage(Stack(directory), Path(folder))
-
-
-@contextmanager
-def kafka_only(on: Stage, brokers: int = 1) -> Iterator[Stack]:
-    """Start another Kafka cluster, and remove it at the end."""
-    other = Stack(on.folder / "west", is_owned=True)
-    other.up(flink=False, kafka_port=0, brokers=brokers)
-    try:
-        yield other
-    finally:
-        other.down(purge=True)
-
-
-@contextmanager
-def feeding(pipeline: Pipeline, options: Options, stop: threading.Event | None = None) -> Iterator[threading.Thread]:
-    """Generate events in a thread until all are sent or ``stop`` is set. Errors are raised at the end."""
-    failures: list[BaseException] = []
-    stop = stop or threading.Event()
-
-    def feed() -> None:
-        try:
-            generate(pipeline, options, stop=stop)
-        except BaseException as error:  # noqa: BLE001  # a thread's error is the caller's to raise
-            failures.append(error)
-
-    feeder = threading.Thread(target=feed, daemon=True)
-    feeder.start()
-    try:
-        yield feeder
-    except BaseException:
-        stop.set()
-        raise
-    finally:
-        feeder.join()
-    if failures:
-        raise failures[0]

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import time
 
-from benchmarks.stage import PARTITIONS, feeding, stage
+from benchmarks.stage import PARTITIONS, stage
 from benchmarks.tables import MarkdownTable
 from surecount.cli.console import err, out
 from surecount.feed.generator.options import Options
+from tests.support.workspace import feeding
 
 _EVERY_S = 60
 _POLL_S = 2

@@ -15,7 +15,6 @@ from benchmarks import threads
 from benchmarks.events import SLICE, producing
 from benchmarks.live import reference
 from benchmarks.live.jobs import of_surecount
-from benchmarks.live.reference import PARTITIONS
 from benchmarks.live.report import busiest
 from benchmarks.meter.records import Records, draw
 from benchmarks.meter.runs import span_of
@@ -28,6 +27,7 @@ from benchmarks.tables import markdown
 from benchmarks.threads import Profile
 from surecount.cli.console import err, out
 from surecount.errors import SurecountError
+from tests.support.reference_meter import PARTITIONS
 
 FEW = 1_000
 """The events of a job that stands for the start and the end alone."""

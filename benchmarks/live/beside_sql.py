@@ -18,6 +18,7 @@ from benchmarks.peers.peer import Peer
 from benchmarks.session import Session, check_names
 from surecount.cli.console import err
 from surecount.errors import SurecountError
+from tests.support import reference_meter
 
 PROGRAMS = (OURS, SQL)
 SUBTASKS = (1, 2, 4, 8)
@@ -45,9 +46,9 @@ def run(session: Session, plan: Plan, to: Path, earlier: Sequence[LiveRun] = ())
     and at the end if a run has failed or was wrong.
     """
     check_names(plan.programs, PROGRAMS)
-    if plan.schedule.seconds % reference.CHECKPOINT_S or plan.schedule.silence_s % reference.CHECKPOINT_S:
+    if plan.schedule.seconds % reference_meter.CHECKPOINT_S or plan.schedule.silence_s % reference_meter.CHECKPOINT_S:
         raise SurecountError(
-            "a measurement takes whole checkpoint intervals", f"give multiples of {reference.CHECKPOINT_S} s"
+            "a measurement takes whole checkpoint intervals", f"give multiples of {reference_meter.CHECKPOINT_S} s"
         )
     runs = list(earlier)
     try:

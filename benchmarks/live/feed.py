@@ -13,8 +13,9 @@ from functools import lru_cache
 import numpy as np
 
 from benchmarks.events import Ints
-from benchmarks.live.reference import PARTITIONS, around_times
+from benchmarks.live.reference import around_times
 from benchmarks.meter.records import Drawn, Records, draw
+from tests.support.reference_meter import PARTITIONS
 
 Send = Callable[[int, list[int], list[bytes]], int]
 """Takes a partition, Kafka timestamps and values, as :func:`benchmarks.events.producing` yields it."""

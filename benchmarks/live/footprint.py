@@ -30,6 +30,7 @@ from surecount.model import config
 from surecount.model.config import Pipeline
 from surecount.operate.lifecycle import sizing
 from surecount.operate.lifecycle.measure_sizes import VALUE_STATE_BYTES
+from tests.support import reference_meter
 
 _SETTINGS = {"taskmanager.memory.process.size": "8 gb"}
 _TASKMANAGER = "taskmanager-1"
@@ -79,7 +80,7 @@ def _measure(on: Stage, backlog: Backlog, limit_s: int) -> tuple[Pipeline, Mappi
 
 
 def _committed_records(job: Submitted, topic: str) -> int:
-    partitions = [(topic, number) for number in range(reference.PARTITIONS)]
+    partitions = [(topic, number) for number in range(reference_meter.PARTITIONS)]
     return sum(consumer_groups.committed(job.kafka, job.group, partitions).values())
 
 

@@ -13,7 +13,6 @@ from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
 
 from benchmarks.events import RESULTS_TOPIC
-from benchmarks.live import reference
 from benchmarks.peers.flink_sql.peer import FlinkSql
 from benchmarks.peers.on_flink import FlinkRun
 from benchmarks.peers.ours.peer import Ours
@@ -26,6 +25,7 @@ from surecount.cluster.kafka import topics
 from surecount.engine.state.placement import buckets_by_subtask
 from surecount.errors import SurecountError
 from surecount.model.config import Kafka
+from tests.support import reference_meter
 
 _HOUR_MS = 3_600_000
 
@@ -75,10 +75,10 @@ def submitted(peer: Peer, name: str, topic: str, subtasks: int) -> AbstractConte
 
 @contextmanager
 def of_surecount(
-    peer: Ours, name: str, topic: str, subtasks: int, *, bounded: bool = False, ids: str = reference.LONG_MEMORY
+    peer: Ours, name: str, topic: str, subtasks: int, *, bounded: bool = False, ids: str = reference_meter.LONG_MEMORY
 ) -> Iterator[Submitted]:
     """The same for surecount alone, whose job may be ``bounded``. ``ids`` has the settings of deduplication."""
-    pipeline, file = peer.stage.pipeline(name, reference.toml(topic, ids))
+    pipeline, file = peer.stage.pipeline(name, reference_meter.toml(topic, ids))
     outputs = [pipeline.topics.results, pipeline.topics.corrections]
     try:
         run = FlinkRun(peer.host, peer.submit(file, "aggregate", slots=subtasks, bounded=bounded))
@@ -95,14 +95,14 @@ def _of_sql(peer: FlinkSql, name: str, topic: str, subtasks: int) -> Iterator[Su
     on = peer.stage
     servers = on.stack.bootstrap_servers
     admin = AdminClient({"bootstrap.servers": servers})
-    admin.create_topics([NewTopic(name, reference.PARTITIONS, config=RESULTS_TOPIC)])[name].result(timeout=10)
+    admin.create_topics([NewTopic(name, reference_meter.PARTITIONS, config=RESULTS_TOPIC)])[name].result(timeout=10)
     work = Work(
         servers, topic, name, on.folder / name, slots=subtasks, window_ms=_HOUR_MS,
-        checkpoint_ms=reference.CHECKPOINT_S * 1000, shape="usage",
+        checkpoint_ms=reference_meter.CHECKPOINT_S * 1000, shape="usage",
     )  # fmt: skip
     meter = {
-        "types": reference.TYPES,
-        "monthly": reference.MONTHLY,
+        "types": reference_meter.TYPES,
+        "monthly": reference_meter.MONTHLY,
         "month_ms": month_of(datetime.now(UTC)),
         "ids_kept": "400 d",
         "has_filters": peer.has_filters,

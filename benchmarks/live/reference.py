@@ -1,4 +1,4 @@
-"""The reference meter: its pipeline file, its events, and the check of its results."""
+"""The reference meter: its Flink settings, its events, and the check of its results."""
 
 from __future__ import annotations
 
@@ -15,12 +15,6 @@ from benchmarks.events import SLICE, Ints, rfc3339
 from benchmarks.meter.records import CUSTOMER, TYPE, Drawn, uuids
 from benchmarks.meter.workload import AGGREGATE
 
-PARTITIONS = 8
-CHECKPOINT_S = 10
-TYPES = {f"{AGGREGATE}{number}": f"{TYPE}{number}" for number in range(12)}
-"""The event type that each aggregate counts, by its name."""
-MONTHLY = list(TYPES)[::2]
-"""These aggregates are monthly, and have a maximum and a distinct count. The others are hourly."""
 SLOTS = 8
 SETTINGS = {
     "taskmanager.memory.process.size": "8 gb",
@@ -38,7 +32,6 @@ SETTINGS = {
     "pekko.ask.timeout": "2 min",
 }
 """The Flink settings of the one TaskManager, on which both programs run."""
-LONG_MEMORY = 'deduplicate = "inline"\nhorizon = "1 d"\nremember = "400 d"'
 USERS = 100
 """Of each customer."""
 
@@ -48,30 +41,6 @@ _BEFORE_TIME = (
     '"time":"'
 )
 _AFTER_TIME = '","data":{"user":"u<user>","tokens":<tokens>}}'
-_SOURCE = """
-[source]
-topics = ["{topic}"]
-format = "cloudevents"
-{ids}
-
-[topics]
-retention = "400 d"
-
-[checkpoint]
-interval = "{checkpoint_s} s"
-"""
-_AGGREGATE = """
-[[aggregate]]
-name = "{name}"
-where = [{{ field = "type", equals = "{kind}" }}]
-key = ["subject"]
-sum = [{{ field = "data.tokens", name = "tokens" }}]
-"""
-_OF_HOURLY = 'window = "1 h"\n'
-_OF_MONTHLY = """window = "1 month"
-max = [{ field = "data.tokens", name = "tokens" }]
-distinct = [{ field = "data.user", name = "users" }]
-"""
 _RESULT = pa.schema(
     {
         "aggregate": pa.string(),
@@ -86,15 +55,6 @@ _RESULT = pa.schema(
 _CELL = ["aggregate", "customer", "start"]
 _MEASURES = ["count", "sum", "max", "distinct"]
 _ABSENT = -1
-
-
-def toml(topic: str, ids: str = LONG_MEMORY) -> str:
-    """Return the pipeline file, without name and ``[kafka]``. ``ids`` has the settings of deduplication."""
-    parts = [_SOURCE.format(topic=topic, ids=ids, checkpoint_s=CHECKPOINT_S)]
-    for name, kind in TYPES.items():
-        parts.append(_AGGREGATE.format(name=name, kind=kind))
-        parts.append(_OF_MONTHLY if name in MONTHLY else _OF_HOURLY)
-    return "".join(parts)
 
 
 def around_times(drawn: Drawn) -> Iterator[tuple[bytes, bytes]]:

@@ -14,7 +14,6 @@ from benchmarks.live import reference
 from benchmarks.live.cores import Cores, memory
 from benchmarks.live.feed import Feed, Supply, ticking
 from benchmarks.live.jobs import Submitted, placed_buckets, submitted
-from benchmarks.live.reference import CHECKPOINT_S, PARTITIONS
 from benchmarks.live.report import LAG_S, LiveRun, Phase, busiest
 from benchmarks.meter.totals import read_lines
 from benchmarks.peers.on_flink import FlinkPeer
@@ -25,6 +24,7 @@ from surecount.cli.console import err
 from surecount.cluster.flink.bounded import wait_until_running
 from surecount.cluster.kafka import consumer_groups
 from surecount.errors import SurecountError
+from tests.support.reference_meter import CHECKPOINT_S, PARTITIONS
 
 # How much longer than planned a phase may take, because the job is behind.
 _PATIENCE_S = 30

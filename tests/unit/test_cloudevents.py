@@ -12,7 +12,6 @@ import pyarrow.compute as pc
 import pytest
 from confluent_kafka import Message
 
-from benchmarks.scanner import CLASSES, KafkaRecord, Scanner
 from surecount import testing
 from surecount.answers.explain import prefilter
 from surecount.answers.explain.engine_judge import EngineReader
@@ -32,6 +31,7 @@ from tests.simulation.flink.scanner import CloudEventScanner
 from tests.support import fetched
 from tests.support.cloudevents import FORMS, JSON, TIME, Written, attributes, binary, in_base64, structured
 from tests.support.order_schemas import NOW
+from tests.support.scanner import CLASSES, KafkaRecord, Scanner
 from tests.support.verdicts import Truth, verdicts_of
 
 OPTIONAL = [{"field": "data.tokens", "optional": True}]
@@ -67,7 +67,7 @@ def of_job(spec, batch):
 
 
 def scanned(scanner, spec, records):
-    data, _ = scanner.batch(spec, [KafkaRecord(record.value, NOW, None, record.headers) for record in records])
+    data = scanner.batch(spec, [KafkaRecord(record.value, NOW, None, record.headers) for record in records])
     read = record_batches.read_records(*record_batches.read_batch(data).columns)
     zeros = np.zeros(len(records), np.int64)
     return Batch(

@@ -9,7 +9,6 @@ import fastavro
 import pytest
 from google.protobuf.descriptor_pb2 import FileDescriptorProto
 
-from benchmarks.scanner import CLASSES, KafkaRecord, Scanner
 from surecount.audit.records.rules import Envelope
 from surecount.engine.decoding.decode import Batch, Decoder
 from surecount.engine.decoding.samples import Sample
@@ -27,6 +26,7 @@ from tests.support.both_readers import read
 from tests.support.decoded import accepted_alone
 from tests.support.known_schemas import REGISTRY, know
 from tests.support.order_schemas import NOW, pipeline
+from tests.support.scanner import CLASSES, KafkaRecord, Scanner
 from tests.support.small_registry import framed
 from tests.support.terminal import invoke
 
@@ -231,9 +231,7 @@ def test_the_same_with_the_tokens_of_the_jvm():
     with Scanner() as scanner:
         for path, cases in (("n", plain), ("payload.n", STATED_SCALES)):
             spec = of("json", sums=[{"field": path, "base64": True, "default": 7, **CENTS}]).spec()
-            batch = read_records(
-                *read_batch(scanner.batch(spec, [KafkaRecord(one, NOW) for one, _ in cases])[0]).columns
-            )
+            batch = read_records(*read_batch(scanner.batch(spec, [KafkaRecord(one, NOW) for one, _ in cases])).columns)
             columns, refused = Decoder(spec)(Batch(batch.values, batch.kafka_ms, batch.size, batch.tokens))
             [numbers] = columns.fields.values()
             by_row = dict(zip(columns.rows, zip(numbers.to_pylist()), strict=True))

@@ -15,7 +15,6 @@ import numpy as np
 import pyarrow as pa
 import pytest
 
-from benchmarks.scanner import CLASSES, KafkaRecord, Scanner
 from surecount import testing
 from surecount.audit.count.whole import WholeCount
 from surecount.audit.records.truth import Truth
@@ -30,6 +29,7 @@ from surecount.model import config
 from surecount.testing import stack
 from tests.support import orders_transform as orders
 from tests.support.orders_transform import NOW
+from tests.support.scanner import CLASSES, KafkaRecord, Scanner
 from tests.support.shop_topics import CONTENT, empty_shop
 from tests.support.topics_in_memory import MemoryReader, dump
 from tests.support.verdicts import verdicts_of
@@ -52,7 +52,7 @@ def plain(values):
 
 def scanned(scanner, spec, values):
     records = [KafkaRecord(value, NOW + 10**6) for value in values]
-    read = read_records(*read_batch(scanner.batch(spec, records)[0]).columns)
+    read = read_records(*read_batch(scanner.batch(spec, records)).columns)
     return Batch(read.values, read.kafka_ms, read.size, read.tokens)
 
 

@@ -5,24 +5,45 @@ from __future__ import annotations
 import json
 import shutil
 import time
-from contextlib import closing
 from pathlib import Path
 
 import pytest
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from benchmarks import deduplication
-from benchmarks.session import Session
 from surecount._util.waiting import wait_until
 from surecount.audit.run import audit
-from surecount.cluster.flink.bounded import wait_until_running
+from surecount.cluster.flink.bounded import wait_for_end, wait_until_running
+from surecount.cluster.kafka import clients
 from surecount.cluster.local.stack import Stack
+from surecount.operate.lifecycle.submit import submit
 from tests.support.commands import run_command, run_for
 from tests.support.own_jobs import flink_run, produce
 from tests.support.pipelines import PIPELINE, drain, results, running_stack, send, wait_for_checkpoint
+from tests.support.usage_events import event_id, usage_event
 
 SUPPORT = Path(__file__).parents[2] / "support"
 FAULTY = PIPELINE.replace('topics = ["NAME.in"]', 'topics = ["NAME.in"]\ndecode = "NAME_faults:decode"')
+INGEST = """
+[source]
+topics = ["NAME.in"]
+format = "cloudevents"
+deduplicate = "ingest"
+horizon = "1 h"
+remember = "1 h"
+out_of_orderness = "5 s"
+
+[[aggregate]]
+name = "totals"
+key = ["subject"]
+sum = ["data.tokens"]
+window = "1 min"
+
+[checkpoint]
+interval = "5 s"
+
+[performance]
+batch_records = 100_000
+"""
 AT_MS = 1_700_000_000_000
 LIMIT_S = 45
 """Far below the 20 minutes after which four expired checkpoints would restart the job."""
@@ -53,14 +74,31 @@ def stack(tmp_path_factory, request):
         yield running
 
 
-def test_direct_memory_suffices_while_ingest_reads_a_backlog(stack):
-    # run() raises an error if a TaskManager dies, or if an event is missing or doubled. How much memory is used depends
-    # on how much slower Python is than the JVM.
-    with closing(Session(running=stack.directory)) as session:
-        deduplication.run(
-            events=800_000, duplicates=0.1, rounds=1, limit=400, settings={}, batch_records=100_000, alone=True,
-            session=session,
-        )  # fmt: skip
+def send_backlog(run, events):
+    """Send events of the recent past to two partitions. Every tenth comes again 1,000 events later."""
+    start_ms = time.time_ns() // 1_000_000 - 600_000
+    settings = {"compression.type": "lz4", "linger.ms": 20, "batch.size": 512 * 1024, "queue.buffering.max.messages": 0}
+    producer = clients.producer({**clients.properties(run.pipeline.kafka), **settings})
+    for newest in range(events):
+        for number in (newest, newest - 1_000) if newest % 20 < 2 and newest >= 1_000 else (newest,):
+            value = usage_event(number, start_ms + number // 16)
+            producer.produce(f"{run.pipeline.name}.in", value, partition=number % 2)
+    assert producer.flush(240) == 0
+
+
+def test_direct_memory_suffices_while_ingest_reads_a_backlog(make):
+    # How much memory is used depends on how much slower Python is than the JVM.
+    run, events = make(INGEST), 800_000
+    send_backlog(run, events)
+    job = submit(run.pipeline, run.file, run.flink, run.stack.flink_env(), job=run.pipeline.ingest_job, bounded=True)
+
+    def has_not_failed(_records):
+        assert run.failures(job) == []
+
+    wait_for_end(run.flink, job, has_not_failed)
+    ids = [json.loads(message.value())["id"] for message in run.read(run.pipeline.topics.clean)]
+    assert len(ids) == events
+    assert set(map(event_id, range(events))).difference(ids) == set()
 
 
 def faulty(make, text=FAULTY):

@@ -9,7 +9,6 @@ from unittest.mock import patch
 
 import pytest
 
-from benchmarks.scanner import KafkaRecord, Scanner
 from surecount.cluster.kafka.line_records import value_of
 from surecount.engine.decoding import verdicts
 from surecount.engine.decoding.decode import Batch, Decoder
@@ -19,6 +18,7 @@ from surecount.feed.send.lines import opened
 from surecount.feed.send.reading import LONGEST, Reading
 from surecount.feed.send.sources import checked
 from surecount.model import config
+from tests.support.scanner import KafkaRecord, Scanner
 from tests.support.terminal import invoke
 
 DATA = Path(os.environ.get("SURECOUNT_REAL_DATA", "")).resolve()
@@ -35,7 +35,7 @@ def check_fast_path(pipeline, files, records):
         with opened(file) as raw, checked(raw, Reading(), Expected.of(pipeline)) as source:
             values += [value_of(line) for line in source.input.lines(LONGEST) if line and line.strip()]
     with Scanner() as scanner, patch.object(verdicts, "verdict", side_effect=AssertionError("read alone")):
-        scanned, _ = scanner.batch(pipeline.spec(), [KafkaRecord(value, int(time.time() * 1000)) for value in values])
+        scanned = scanner.batch(pipeline.spec(), [KafkaRecord(value, int(time.time() * 1000)) for value in values])
         read = read_records(*read_batch(scanned).columns)
         columns, _ = Decoder(pipeline.spec())(Batch(read.values, read.kafka_ms, read.size, read.tokens))
     assert len(columns.rows) == records

@@ -4,19 +4,18 @@ import json
 import time
 from contextlib import ExitStack, contextmanager
 
+import psutil
 import pytest
 
-from benchmarks import sampling
-from benchmarks.live import reference
 from surecount._util.waiting import wait_until
 from surecount.cluster.local.stack import Stack
-from tests.support import oauth
+from tests.support import oauth, reference_meter
 from tests.support.commands import run_for
 from tests.support.pipelines import running_stack
 from tests.support.unattended import heap
 from tests.support.unattended.meter import Meter
 from tests.support.unattended.rotation import ClientRotation, Rotation
-from tests.support.unattended.usage import Usage
+from tests.support.unattended.usage import Usage, cpu_seconds
 
 pytestmark = pytest.mark.soak
 
@@ -81,16 +80,17 @@ def check_books(meter):
         return report["ingest"]["clean"]
 
     wait_until(lambda: counted() == meter.events, 900, f"{meter.events} events in books that balance", seen=counted)
-    assert meter.get("page", f"v1/{reference.MONTHLY[0]}").ok
+    assert meter.get("page", f"v1/{reference_meter.MONTHLY[0]}").ok
     assert meter.get("metrics", "healthz").ok
 
 
 def idle_cores(meter):
     """A figure for the docs, and no condition of the test."""
-    serve, began = meter.pids()["serve"], time.time() + CLOSING_S
-    with sampling.Usage(lambda: [serve]) as usage:
-        time.sleep(CLOSING_S + IDLE_S)
-    return usage.cpu_between(began, began + IDLE_S) / IDLE_S
+    serve = psutil.Process(meter.pids()["serve"])
+    time.sleep(CLOSING_S)
+    before_s = cpu_seconds(serve)
+    time.sleep(IDLE_S)
+    return (cpu_seconds(serve) - before_s) / IDLE_S
 
 
 def restarts(meter):

@@ -15,14 +15,13 @@ from uuid import uuid4
 
 import requests
 
-from benchmarks.live import reference
 from surecount._util.waiting import wait_until
 from surecount.cluster.kafka import topics
 from surecount.cluster.local import ports
 from surecount.cluster.local.stack import Stack
 from surecount.model import config
 from surecount.model.config import Kafka
-from tests.support import oauth
+from tests.support import oauth, reference_meter
 from tests.support.commands import COMMAND, run_for
 from tests.support.pipelines import Running
 
@@ -38,7 +37,7 @@ class Meter:
     def __init__(self, stack: Stack, kafka: Kafka, folder: Path) -> None:
         self.page_token, file = folder / "page-token", folder / "meter.toml"
         view = f'[view]\nstore = "sqlite:///meter.db"\ntoken_file = "{self.page_token}"\n'
-        file.write_text(f'name = "meter"\n{oauth.toml(kafka)}{view}{reference.toml("meter.in")}')
+        file.write_text(f'name = "meter"\n{oauth.toml(kafka)}{view}{reference_meter.toml("meter.in")}')
         self.run = Running(config.load(file), file, stack)
         self.events = 0
         self._folder, self._random = folder, random.Random(1)
@@ -51,7 +50,7 @@ class Meter:
     def running(self) -> Iterator[None]:
         run, at = self.run, {name: f"{ports.HOST}:{port}" for name, port in self._ports.items()}
         as_admin = run.pipeline.model_copy(update={"kafka": run.stack.kafka_as_admin})
-        topics.ensure_source(as_admin, reference.PARTITIONS)
+        topics.ensure_source(as_admin, reference_meter.PARTITIONS)
         if run.pipeline.kafka.security.uses_sasl:  # a certificate has all rights
             run_for(run, "acls", "--grant")
         run_for(run, "submit")
@@ -100,7 +99,8 @@ class Meter:
             time.sleep(max(0, began + second - time.monotonic()))
 
     def _event(self, customer: str) -> str:
-        kind, now = self._random.choice([*reference.TYPES.values()]), datetime.now(UTC).isoformat("T", "milliseconds")
+        kind = self._random.choice([*reference_meter.TYPES.values()])
+        now = datetime.now(UTC).isoformat("T", "milliseconds")
         return (
             f'{{"specversion":"1.0","id":"{uuid4()}","source":"api","type":"{kind}","subject":"{customer}",'
             f'"time":"{now}","data":{{"user":"u{self._random.randrange(100)}","tokens":{self._random.randrange(4000)}}}}}'

@@ -46,3 +46,13 @@ class Usage:
         for key, samples in sorted(self._samples.items()):
             if (size := len(samples)) >= 6:
                 yield key, [median(samples[part * size // 6 : (part + 1) * size // 6]) for part in range(6)]
+
+
+def cpu_seconds(process: psutil.Process) -> float:
+    """Return the CPU time of a process and its descendants, including those that have ended."""
+    seconds = 0.0
+    for member in (process, *process.children(recursive=True)):
+        with suppress(psutil.NoSuchProcess):
+            times = member.cpu_times()
+            seconds += times.user + times.system + times.children_user + times.children_system
+    return seconds

@@ -10,7 +10,6 @@ import numpy as np
 import pyarrow as pa
 import pytest
 
-from benchmarks.scanner import CLASSES, KafkaRecord, Scanner
 from surecount.engine.decoding import verdicts
 from surecount.engine.decoding.decode import Batch, Decoder
 from surecount.engine.fields import strict_json, tokens
@@ -20,6 +19,7 @@ from surecount.engine.fields.record_batches import read_batch, read_records, spl
 from surecount.model import config
 from tests.support import checked_records
 from tests.support.records import BAD, FINE, NO_TIMES, NOW, SPEC, record
+from tests.support.scanner import CLASSES, KafkaRecord, Scanner
 
 pytestmark = pytest.mark.skipif(not CLASSES.exists(), reason="needs the jars: run `make setup`")
 
@@ -46,7 +46,7 @@ def outcomes(spec, batch):
 
 def compared(scanner, spec, records, monkeypatch=None):
     """Return the outcomes, which must be the same both ways. With ``monkeypatch``, only rejects may be read alone."""
-    read = read_records(*read_batch(scanner.batch(spec, records)[0]).columns)
+    read = read_records(*read_batch(scanner.batch(spec, records)).columns)
     zeros = np.zeros(len(records), np.int64)
     envelopes = Envelopes(read.keys, read.headers, ["in"], zeros, zeros + 3)
     whole = pa.array([one.value for one in records], pa.binary())
@@ -104,7 +104,7 @@ def test_the_scanner_accepts_exactly_what_the_strict_parser_accepts(scanner, see
             value = value[:at] + piece + value[at + chance.choice([0, 0, 1, 4, 999]) :] or b"{"
         values.append(value)
     records = [KafkaRecord(value, NOW) for value in values]
-    scanned = read_records(*read_batch(scanner.batch(SPEC, records)[0]).columns).tokens
+    scanned = read_records(*read_batch(scanner.batch(SPEC, records)).columns).tokens
     for value, is_read in zip(values, scanned.are_read, strict=True):
         try:
             strict_json.parse(value, SPEC)
@@ -258,7 +258,7 @@ def test_filters_checks_paths_and_envelopes(scanner, lenient, monkeypatch):
 
 def test_a_batch_that_is_split_into_single_records_keeps_their_tokens(scanner):
     values = [record(), None, b"x", record(customer="é" * 40), record(amount=10**20)]
-    batch = read_batch(scanner.batch(SPEC, [KafkaRecord(value, NOW) for value in values])[0])
+    batch = read_batch(scanner.batch(SPEC, [KafkaRecord(value, NOW) for value in values]))
     whole, nodes = read_records(*batch.columns).tokens, tokens.nodes_of(SPEC)
     for row, single in enumerate(split(batch.columns)):
         alone = read_records(*(pa.array([column], pa.binary()) for column in single.columns)).tokens

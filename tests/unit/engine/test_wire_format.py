@@ -14,7 +14,6 @@ import numpy as np
 import pyarrow as pa
 import pytest
 
-from benchmarks.scanner import CLASSES, KafkaRecord, Scanner
 from surecount.cluster.flink.code import check_decode
 from surecount.cluster.flink.launch import settings_for
 from surecount.cluster.local import secure
@@ -31,6 +30,7 @@ from surecount.udfs.decode import DecodeAndCombine
 from tests.support import record_batches
 from tests.support.decoded import accepted_alone, outcomes
 from tests.support.order_schemas import NOW, pipeline
+from tests.support.scanner import CLASSES, KafkaRecord, Scanner
 from tests.support.small_registry import framed, small_registry
 
 SUMS = [{"field": "n", "optional": True}]
@@ -102,7 +102,7 @@ def test_the_jvm_scans_json_behind_an_id(registry):
     expected = [counted("a", 2), "not_json", "empty", "invalid_schema", "unknown_schema", "not_wire_format"]
     assert outcomes(spec, values) == expected
     with Scanner() as scanner:
-        read = read_records(*read_batch(scanner.batch(spec, [KafkaRecord(value, NOW) for value in values])[0]).columns)
+        read = read_records(*read_batch(scanner.batch(spec, [KafkaRecord(value, NOW) for value in values])).columns)
     columns, rejected = Decoder(spec)(Batch(read.values, read.kafka_ms, read.size, read.tokens))
     assert read.tokens.are_read[0] and columns.fields["n"].to_pylist() == [2]
     assert [one.reason for one in rejected] == expected[1:]

@@ -1,8 +1,8 @@
-"""Two drills of `make bench ARGS=drills`, which raises every alert by its cause."""
+"""Two drills of `python -m tests.drills`, which raises every alert by its cause."""
 
 from __future__ import annotations
 
-from benchmarks.drills.run import play
+from tests.drills.run import play
 from tests.support.installed import needs_prometheus
 
 pytestmark = needs_prometheus

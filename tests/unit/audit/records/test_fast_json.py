@@ -6,10 +6,10 @@ import random
 
 import pytest
 
-from benchmarks.cases import record_values
 from surecount.model.config import parse
 from tests.support.audited_records import GOOD, NOW, pipeline, text
 from tests.support.examples import examples
+from tests.support.usage_events import varied_events
 from tests.support.verdicts import Truth
 
 VALUES = [
@@ -43,7 +43,7 @@ def test_of_varied_cloud_events_only_the_rejected_ones_are_read_one_by_one(monke
     source = {"topics": ["in"], "event_time": {"field": "time", "unit": "rfc3339"}}
     aggregate = {"name": "a", "key": ["subject"], "sum": ["data.tokens"], "window": "1 min"}
     truth = Truth(parse({"name": "usage", "source": source, "aggregate": [aggregate]}, "test"))
-    values, strictly, read_singly = record_values("mixed", 3_000), truth.judge_strictly, []
+    values, strictly, read_singly = varied_events(3_000, NOW), truth.judge_strictly, []
     monkeypatch.setattr(truth, "judge_strictly", lambda *record: read_singly.append(record) or strictly(*record))
     judged = truth.judge_columns(values, [-1] * len(values))
     assert 0 < len(read_singly) == len(judged.rejected) < 30

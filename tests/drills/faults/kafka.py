@@ -10,15 +10,15 @@ import requests
 from confluent_kafka import TopicPartition
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, ResourceType  # type: ignore[attr-defined]
 
-from benchmarks.drills.faults.jobs import restart
-from benchmarks.drills.scene import Scene
-from benchmarks.drills.traffic import event, producer
 from surecount._util.waiting import wait_until
 from surecount.cluster.kafka import clients, topics
 from surecount.cluster.kafka.admin import Admin
 from surecount.cluster.local.stack import Stack
 from surecount.model.config import Kafka, Pipeline
 from surecount.operate.chaos.freezing import Victim, frozen
+from tests.drills.faults.jobs import restart
+from tests.drills.scene import Scene
+from tests.drills.traffic import event, producer
 
 KEPT = "kept"
 RETENTION_S = 360

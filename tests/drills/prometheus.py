@@ -10,14 +10,14 @@ from typing import Any
 
 import requests
 
-from benchmarks.drills.pipelines import PIPELINES, PLANNED, QUIET
-from benchmarks.drills.scene import Scene
 from surecount.cluster.local.monitoring import INTERVAL_S
 from surecount.cluster.local.spec import PROMETHEUS
 from surecount.model.config import Pipeline
 from surecount.operate.monitor.catalog import COLLECTION_SECONDS
 from surecount.operate.monitor.rules import alerts, groups, prometheus_duration
 from surecount.operate.monitor.writing import write
+from tests.drills.pipelines import PIPELINES, PLANNED, QUIET
+from tests.drills.scene import Scene
 
 HOLD_MS = 60_000
 """The longest `for` in a drill."""

@@ -6,12 +6,12 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from benchmarks.drills.clock import AHEAD_S, PIPELINE, end_taskmanager
-from benchmarks.drills.scene import Scene
-from benchmarks.drills.traffic import producer
 from surecount.engine.fields.times import to_rfc3339
 from surecount.feed.rejects.dismiss import dismiss
 from surecount.feed.rejects.open_items import Selection
+from tests.drills.clock import AHEAD_S, PIPELINE, end_taskmanager
+from tests.drills.scene import Scene
+from tests.drills.traffic import producer
 
 _BACK_S = -1_200
 _POISON = 20_000

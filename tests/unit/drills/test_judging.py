@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from benchmarks.drills.judging import Expected, Notice, Span, ended, false_alarms, first, wrong_text
+from tests.drills.judging import Expected, Notice, Span, ended, false_alarms, first, wrong_text
 
 DOWN = Expected("SurecountJobDown", "shop", {"job": "aggregate"})
 LABELS = {"alertname": "SurecountJobDown", "pipeline": "shop", "job": "aggregate", "severity": "page"}

@@ -1,4 +1,4 @@
 """Alert drills: make each alert fire by its cause on a real stack, and see whether it arrives in time.
 
-:mod:`benchmarks.drills.catalog` has the table of drills, :mod:`benchmarks.drills.run` plays them.
+:mod:`tests.drills.catalog` has the table of drills, :mod:`benchmarks.drills.run` plays them.
 """

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import re
 
-from benchmarks.drills.catalog import LINES, names
-from benchmarks.drills.judging import Expected, Outcome
-from benchmarks.drills.page import PAGE, updated
+from tests.drills.catalog import LINES, names
+from tests.drills.judging import Expected, Outcome
+from tests.drills.page import PAGE, updated
 
 TEXT = PAGE.read_text(encoding="utf-8")
 DOWN = Outcome(Expected("SurecountJobDown", "sinks"), "a cause", "", 300_000, 115.4, 81.6, 12.2)

@@ -11,13 +11,6 @@ from functools import partial
 from pathlib import Path
 from traceback import format_exc
 
-from benchmarks.drills import prometheus
-from benchmarks.drills.catalog import LINES, Drill, Line, chosen, names
-from benchmarks.drills.judging import Expected, Notice, Outcome, SeenBy, Span, ended, false_alarms, first, wrong_text
-from benchmarks.drills.page import PAGE, updated
-from benchmarks.drills.pipelines import ADDED, EVERY_S, PIPELINES, PLANNED, QUIET
-from benchmarks.drills.receiver import Receiver
-from benchmarks.drills.scene import Scene, scene
 from surecount._util.waiting import WaitTimeoutError, wait_until
 from surecount.cli.console import err
 from surecount.errors import SurecountError
@@ -25,6 +18,13 @@ from surecount.model import config
 from surecount.operate.lifecycle.upgrade import Upgrade
 from surecount.operate.monitor import catalog
 from surecount.operate.monitor.rules import alerts
+from tests.drills import prometheus
+from tests.drills.catalog import LINES, Drill, Line, chosen, names
+from tests.drills.judging import Expected, Notice, Outcome, SeenBy, Span, ended, false_alarms, first, wrong_text
+from tests.drills.page import PAGE, updated
+from tests.drills.pipelines import ADDED, EVERY_S, PIPELINES, PLANNED, QUIET
+from tests.drills.receiver import Receiver
+from tests.drills.scene import Scene, scene
 
 QUIET_S = 600
 _HELD_S = 60.0
@@ -33,7 +33,7 @@ _KNOWN_S = 300.0
 _UPGRADE_S = 180.0
 _PATIENCE_S: dict[SeenBy, float] = {"scrape": 60.0, "collection": 240.0, "costly": 480.0}
 """How much longer than its shortest time an alert may take before the drill gives up."""
-_LOGS = Path("bench-reports/drills")
+_LOGS = Path("test-logs/drills")
 
 
 @dataclass(frozen=True)

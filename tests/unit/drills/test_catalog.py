@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import tomllib
 
-from benchmarks.drills.catalog import LINES, chosen, names
-from benchmarks.drills.pipelines import PIPELINES
-from benchmarks.drills.prometheus import shortened
 from surecount.model import config
 from surecount.model.config import Pipeline
 from surecount.operate.monitor.rules import alerts
+from tests.drills.catalog import LINES, chosen, names
+from tests.drills.pipelines import PIPELINES
+from tests.drills.prometheus import shortened
 from tests.support.healthy_pipeline import RELAYED
 
 DRILLS = [drill for line in LINES for drill in line]

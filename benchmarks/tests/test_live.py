@@ -20,6 +20,7 @@ from benchmarks.live.runs import Schedule
 from benchmarks.session import Session
 from surecount.errors import SurecountError
 from surecount.model import config
+from tests.support import reference_meter
 
 FEBRUARY_MS = 1_769_904_000_000
 
@@ -52,14 +53,14 @@ def counted(values):
     cells = defaultdict(list)
     for event in map(json.loads, set(values)):
         name = event["type"].replace("request.", "tokens_")
-        start = event["time"][:8] + "01T00" if name in reference.MONTHLY else event["time"][:13]
+        start = event["time"][:8] + "01T00" if name in reference_meter.MONTHLY else event["time"][:13]
         cells[name, event["subject"], f"{start}:00:00Z"].append(event["data"])
     results = []
     for (name, subject, start), data in sorted(cells.items()):
         tokens = [fields["tokens"] for fields in data]
         result = {"aggregate": name, "key": {"subject": subject}, "start": start, "count": len(data)}
         result["sum"] = {"tokens": sum(tokens)}
-        if name in reference.MONTHLY:
+        if name in reference_meter.MONTHLY:
             result |= {"max": {"tokens": max(tokens)}, "distinct": {"users": len({fields["user"] for fields in data})}}
         results.append(result)
     return results
@@ -115,10 +116,10 @@ def test_the_truth_is_that_of_the_records_that_were_sent_and_each_kind_of_error_
 
 
 def test_the_pipeline_is_the_reference_meter():
-    pipeline = config.parse({"name": "m", **tomllib.loads(reference.toml("in"))}, "m.toml")
+    pipeline = config.parse({"name": "m", **tomllib.loads(reference_meter.toml("in"))}, "m.toml")
     assert pipeline.is_inline
     assert len(pipeline.aggregate) == 12
-    assert [aggregate.name for aggregate in pipeline.aggregate if aggregate.distinct] == reference.MONTHLY
+    assert [aggregate.name for aggregate in pipeline.aggregate if aggregate.distinct] == reference_meter.MONTHLY
 
 
 def test_flink_sql_gets_the_present_month():

@@ -46,16 +46,14 @@ class Scanner:
         self._process.kill()
         self._process.communicate()
 
-    def batch(
-        self, spec: Spec, records: Sequence[KafkaRecord], *, sends_values: bool = False, rounds: int = 1
-    ) -> tuple[bytes, float]:
-        """Return records as the batch that Python gets, and the CPU time that the JVM needs for it, in seconds."""
+    def batch(self, spec: Spec, records: Sequence[KafkaRecord]) -> bytes:
+        """Return records as the batch that Python gets."""
         assert self._process.stdin is not None and self._process.stdout is not None
-        properties = tokens.scanner_properties(spec, sends_values=sends_values)
+        properties = tokens.scanner_properties(spec, sends_values=False)
         properties["surecount.record.batch.most"] = str(spec.max_value_bytes)
         parts = [struct.pack(">bi", 0, len(properties))]
         parts += [_sized(text.encode()) for pair in properties.items() for text in pair]
-        parts.append(struct.pack(">ii", rounds, len(records)))
+        parts.append(struct.pack(">ii", 1, len(records)))  # one round
         for record in records:
             parts += (struct.pack(">q", record.kafka_ms), _sized(record.key), _sized(record.value))
             parts.append(struct.pack(">i", len(record.headers)))
@@ -65,8 +63,8 @@ class Scanner:
         head = self._process.stdout.read(12)
         if len(head) < 12:
             raise RuntimeError("the JVM has ended; its error is above")
-        ns, length = struct.unpack(">qi", head)
-        return self._process.stdout.read(length), ns / 1e9
+        _, length = struct.unpack(">qi", head)
+        return self._process.stdout.read(length)
 
 
 def _sized(content: bytes | None) -> bytes:

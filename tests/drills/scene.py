@@ -17,10 +17,6 @@ import requests
 from confluent_kafka.admin import AdminClient, NewTopic  # type: ignore[attr-defined]
 from pydantic import TypeAdapter
 
-from benchmarks.drills import clock
-from benchmarks.drills.pipelines import DECODER, DECODER_CODE, EVERY_S, PIPELINES, QUIET, Monitor
-from benchmarks.drills.traffic import Stream, Traffic
-from benchmarks.stage import PARTITIONS, Stage, feeding, kafka_only, stage
 from surecount import __version__
 from surecount._util.waiting import wait_until
 from surecount.cli.console import err
@@ -32,7 +28,11 @@ from surecount.feed.generator.options import Options
 from surecount.model.config import Pipeline
 from surecount.operate.lifecycle.backup import CONTENTS, Backup
 from surecount.operate.lifecycle.life import Life
+from tests.drills import clock
+from tests.drills.pipelines import DECODER, DECODER_CODE, EVERY_S, PIPELINES, QUIET, Monitor
+from tests.drills.traffic import Stream, Traffic
 from tests.support.shifted_stack import library
+from tests.support.workspace import PARTITIONS, Workspace, feeding, kafka_only, workspace
 
 BACKUPS = "backups"
 """The folder with backups."""
@@ -99,7 +99,7 @@ class Scene:
     serve their metrics.
     """
 
-    on: Stage
+    on: Workspace
     west: Stack | None
     pipelines: dict[str, tuple[Pipeline, Path]]
     traffic: Traffic
@@ -183,12 +183,12 @@ def scene(names: Collection[str]) -> Iterator[Scene]:
     needs_west = any(setup.is_west or "{west}" in setup.toml for setup in setups.values())
     with ExitStack() as running:
         on = running.enter_context(
-            stage(
+            workspace(
                 slots=_slots(setups), settings=_SETTINGS, monitoring=True, monitoring_port=0,
                 kafka_settings=_KAFKA_SETTINGS,
             )
         )  # fmt: skip
-        west = running.enter_context(kafka_only(on, brokers=3)) if needs_west else None
+        west = running.enter_context(kafka_only(on.folder / "west", brokers=3)) if needs_west else None
         (on.folder / DECODER).write_text(DECODER_CODE.format(folder=str(on.folder)), encoding="utf-8")
         pipelines = {name: _create(on, west, name) for name in setups}
         programs = Programs(on.folder, on.stack.directory)
@@ -218,7 +218,7 @@ def _slots(names: Collection[str]) -> int:
     return 3 + sum(3 if name == "ways" else PIPELINES[name].is_started for name in names)
 
 
-def _create(on: Stage, west: Stack | None, name: str) -> tuple[Pipeline, Path]:
+def _create(on: Workspace, west: Stack | None, name: str) -> tuple[Pipeline, Path]:
     setup = PIPELINES[name]
     if west is None:
         return on.pipeline(name, setup.toml)

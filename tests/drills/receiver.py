@@ -8,8 +8,8 @@ import time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any, Self
 
-from benchmarks.drills.judging import Notice
 from surecount.cluster.local.ports import HOST
+from tests.drills.judging import Notice
 
 
 class Receiver:

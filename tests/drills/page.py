@@ -5,10 +5,10 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from benchmarks.drills.catalog import LINES
-from benchmarks.drills.judging import Outcome
 from surecount._util.places import PROJECT
 from surecount.operate.monitor.rules import prometheus_duration
+from tests.drills.catalog import LINES
+from tests.drills.judging import Outcome
 
 PAGE = PROJECT / "docs/about/alert-drills.md"
 _TABLE = re.compile(r"(?<=---\|\n)(?:\|.*\n)*")

@@ -9,12 +9,12 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from uuid import uuid4
 
-from benchmarks.drills.scene import Scene
 from surecount._util.waiting import wait_until
 from surecount.cluster.flink import metrics
 from surecount.cluster.flink.code import package_for
 from surecount.cluster.flink.launch import launch
 from surecount.operate.chaos.inject import missing
+from tests.drills.scene import Scene
 
 SINKS, STORAGE = "sinks", "storage"
 _WITHIN_S = 240.0

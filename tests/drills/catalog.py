@@ -6,9 +6,9 @@ from collections.abc import Callable, Collection, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, replace
 
-from benchmarks.drills.faults import jobs, journal, kafka, outside, records
-from benchmarks.drills.judging import Expected
-from benchmarks.drills.scene import Scene
+from tests.drills.faults import jobs, journal, kafka, outside, records
+from tests.drills.judging import Expected
+from tests.drills.scene import Scene
 
 _JOB, _KAFKA = {"job": "aggregate"}, {"cluster": "kafka"}
 

@@ -13,9 +13,6 @@ from uuid import uuid4
 
 import requests
 
-from benchmarks.drills.faults.kafka import alter
-from benchmarks.drills.scene import BACKUPS, Scene, write_backup
-from benchmarks.drills.traffic import event
 from surecount._util.waiting import wait_until
 from surecount.cluster.flink.run_ledger import LEDGER
 from surecount.cluster.kafka.spool_positions import positions
@@ -23,6 +20,9 @@ from surecount.feed.spool.account import Stored
 from surecount.feed.spool.events import Entry, Event
 from surecount.feed.spool.folder import Folder
 from surecount.feed.spool.log import Log
+from tests.drills.faults.kafka import alter
+from tests.drills.scene import BACKUPS, Scene, write_backup
+from tests.drills.traffic import event
 
 _MOST_BYTES = 1 << 30
 _TOPIC_BYTES = 100_000

@@ -8,8 +8,6 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from benchmarks.drills.faults.kafka import alter
-from benchmarks.drills.scene import Scene
 from surecount.engine.fields.times import to_rfc3339
 from surecount.history.journal.entries import Cut, Void
 from surecount.history.journal.log import Journal
@@ -17,6 +15,8 @@ from surecount.history.journal.writing import append
 from surecount.model import config
 from surecount.operate.amend.recount import Options, recount
 from surecount.operate.lifecycle.clusters import find_cluster
+from tests.drills.faults.kafka import alter
+from tests.drills.scene import Scene
 
 _WINDOW_MS = 10_000
 
