@@ -43,7 +43,7 @@ class KafkaStreams(Peer):
         """The program's description."""
         return About(
             "Kafka Streams",
-            "4.2.0",
+            "4.4.0",
             "exactly-once",
             "Windows wait up to max.task.idle.ms (5 min) for a silent or slow source partition. Its later records are "
             "dropped, which only a metric and the log show.",
