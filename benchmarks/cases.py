@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 import re
-import time
 from dataclasses import dataclass, replace
 
-from benchmarks.events import Events, values
+from benchmarks.events import Events
 
 PARTITIONS = 2
 
@@ -20,7 +19,6 @@ class Case:
     sizes: tuple[int, ...]
     slots: int = 1
     event_time: str = "field"
-    partitions: int = PARTITIONS
 
     @property
     def topic(self) -> str:
@@ -59,9 +57,3 @@ CASES = {
         Case("kafka-time", _FEW, (10_000_000,), event_time="kafka"),
     )
 }
-
-
-def record_values(case: str, count: int) -> list[bytes]:
-    """Return ``count`` record values of a case. Their event times are in the recent past."""
-    events = replace(CASES[case].events, count=count)
-    return [value for _, value in values(events, events.starts(time.time_ns() // 1_000_000))]

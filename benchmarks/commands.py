@@ -10,53 +10,30 @@ from typing import Annotated
 import typer
 
 from benchmarks import (
-    audit,
     compare,
-    deduplication,
-    distinct,
-    explain,
-    filling,
-    growth,
-    ids,
-    kills,
-    large_meter,
     large_store,
     latency,
-    life,
     long_outage,
-    monitoring,
-    months,
     one_process,
-    outage,
     own_job,
     pages,
     planted,
     proof,
-    questions,
-    rebuild,
-    recount,
     restarts,
     running,
-    shapes,
     shards,
-    short_windows,
     sizing,
-    spool,
-    start,
-    state,
     subtotals,
-    throughput,
 )
 from benchmarks.breadth.cases import CASES as BREADTH_CASES
 from benchmarks.breadth.run import run as run_breadth
 from benchmarks.cases import CASES
-from benchmarks.live import backlog, footprint, smallest
 from benchmarks.live import beside_sql as live
+from benchmarks.live import footprint, smallest
 from benchmarks.live.report import load as load_live_runs
 from benchmarks.live.runs import Schedule
-from benchmarks.meter import beside_sql, tenfold
+from benchmarks.meter import beside_sql
 from benchmarks.session import Session
-from surecount.cluster.local.flink import parse_settings
 
 app = typer.Typer(help=__doc__, context_settings={"help_option_names": ["-h", "--help"]})
 Rate = Annotated[int, typer.Option(help="Set the events per second.")]
@@ -82,7 +59,7 @@ def compare_command(
     to: Annotated[Path, typer.Option(help="Write table and runs to this folder.")] = Path("bench-reports"),
     stack: Annotated[
         Path | None,
-        typer.Option(metavar="DIR", help="Use this running stack, also for `live`, `meter` and `tenfold`."),
+        typer.Option(metavar="DIR", help="Use this running stack, also for `live` and `meter`."),
     ] = None,
     released: Annotated[
         Path | None, typer.Option(metavar="CHECKOUT", help="Also run the surecount of this checkout, also for `meter`.")
@@ -154,34 +131,6 @@ def live_command(
         pages.publish("live", tables, compare.machine())
 
 
-@app.command("large-meter")
-def large_meter_command(
-    rate: Rate = 100_000,
-    subtasks: Annotated[
-        list[int] | None, typer.Option(min=1, help="Run this many subtasks. Repeatable. Default: 1, 4, 16.")
-    ] = None,
-    seconds: Annotated[int, typer.Option(min=1, help="Take the events of this many seconds.")] = 30,
-) -> None:
-    """Measure Python's CPU time for an event of the large meter, with all subtasks in one process."""
-    large_meter.run(rate, subtasks or (1, 4, 16), seconds)
-
-
-@app.command("backlog")
-def backlog_command(
-    context: typer.Context,
-    subtasks: Annotated[
-        list[int] | None, typer.Option(min=1, help="Run on this many subtasks. Repeatable. Default: 1, 8.")
-    ] = None,
-    events: Annotated[int, typer.Option(min=backlog.FEW + 1, help="Set the number of events.")] = 3_000_000,
-    rounds: Annotated[int, typer.Option(min=1, help="Repeat each run this often, alternately.")] = 3,
-    warm_up: Annotated[bool, typer.Option(help="Begin with a run that does not count.")] = True,
-    limit: Annotated[int, typer.Option(help="Cancel a job after this many seconds.")] = 300,
-    profile: Annotated[bool, typer.Option("--profile", help="Also print the CPU time by group of threads.")] = False,
-) -> None:
-    """Compare the CPU time that a backlog of the reference meter takes on one subtask and on several."""
-    backlog.run(context.obj, backlog.Plan(subtasks or (1, 8), events, rounds, warm_up, limit, profile))
-
-
 @app.command("footprint")
 def footprint_command(
     context: typer.Context,
@@ -206,42 +155,6 @@ def smallest_command(
     smallest.run(context.obj, size or smallest.SIZES_MIB, rate, seconds)
 
 
-@app.command("tenfold")
-def tenfold_command(
-    context: typer.Context,
-    only: Annotated[
-        list[str] | None, typer.Option(help=f"Vary only this: {', '.join(tenfold.FACTORS)}. Repeatable.")
-    ] = None,
-    scale: Annotated[float, typer.Option(min=0.0001, help="Multiply the numbers of events by this.")] = 1.0,
-    limit: Annotated[int, typer.Option(help="Cancel a job or command after this many seconds.")] = 300,
-) -> None:
-    """Measure what ten times the windows, aggregates, keys or ids cost the jobs, the audit and a view."""
-    tenfold.run(context.obj, only or list(tenfold.FACTORS), scale, limit)
-
-
-@app.command("audit")
-def audit_command(
-    rounds: Annotated[int, typer.Option(min=1, help="Repeat each run this often, programs alternating.")] = 1,
-    only: Annotated[
-        list[str] | None, typer.Option(help=f"Run only this case: {', '.join(audit.CASES)}. Repeatable.")
-    ] = None,
-    limit: Annotated[int, typer.Option(help="Cancel the job after this many seconds.")] = 300,
-) -> None:
-    """Measure the speed of the audit, its memory with a million keys, and how its time grows."""
-    audit.run(rounds, only or list(audit.CASES), limit)
-
-
-@app.command("explain")
-def explain_command(
-    records: Annotated[int, typer.Option(min=10_000, help="Load this many records.")] = 10_000_000,
-    hours: Annotated[int, typer.Option(min=1, help="Spread their event times over this many hours.")] = 24,
-    rounds: Annotated[int, typer.Option(min=1, help="Ask this many times, each for another key and hour.")] = 3,
-    limit: Annotated[int, typer.Option(help="Cancel a job after this many seconds.")] = 300,
-) -> None:
-    """Measure how long `surecount explain` takes for one key and hour, with and without event ids."""
-    explain.run(records, hours, rounds, limit)
-
-
 @app.command("operator")
 def operator_command(
     rounds: Annotated[int, typer.Option(min=1, help="Repeat each run this often, programs alternating.")] = 3,
@@ -250,61 +163,6 @@ def operator_command(
 ) -> None:
     """Compare surecount's operator with PyFlink's own windows, in the same job."""
     own_job.run(rounds, scale, after_map=after_map)
-
-
-@app.command("shapes")
-def shapes_command(
-    records: Annotated[int, typer.Option(min=1, max=100_000, help="Records in the batch.")] = 100_000,
-    rounds: Annotated[int, typer.Option(min=1, help="Take the fastest of this many rounds.")] = 5,
-) -> None:
-    """Measure the CPU time for a record of each shape, without Kafka and Flink."""
-    shapes.run(records, rounds)
-
-
-@app.command("short-windows")
-def short_windows_command(
-    file: Annotated[Path, typer.Argument(exists=True, dir_okay=False, help="Count the records of this file.")],
-    key: Annotated[str, typer.Option(help="Group by this field.")] = "origin",
-    rounds: Annotated[int, typer.Option(min=1, help="Repeat each run this often, alternately.")] = 3,
-) -> None:
-    """Compare `surecount run` with windows of a minute, an hour and a month against the month alone."""
-    short_windows.run(file, key, rounds)
-
-
-@app.command("filling")
-def filling_command(
-    rows: Annotated[int, typer.Option(min=1, help="Write this many rows.")] = 500_000,
-    rounds: Annotated[int, typer.Option(min=1, help="Repeat each way this often, alternately.")] = 3,
-) -> None:
-    """Compare how fast a view, and upserts in batches, write results to PostgreSQL."""
-    filling.run(rows, rounds)
-
-
-@app.command("growth")
-def growth_command(
-    context: typer.Context,
-    axis: Annotated[
-        list[str] | None, typer.Option(help=f"Vary only this: {', '.join(growth.AXES)}. Repeatable.")
-    ] = None,
-    only: Annotated[
-        list[str] | None, typer.Option(help="Run this program instead of surecount and flink-sql. Repeatable.")
-    ] = None,
-    rounds: Annotated[int, typer.Option(min=1, help="Repeat each run this often, after a warm-up run.")] = 2,
-    limit: Annotated[float, typer.Option(help="Cancel a run after this many seconds.")] = 180.0,
-    to: Annotated[Path, typer.Option(help="Write tables, charts and runs to this folder.")] = Path("bench-reports"),
-) -> None:
-    """Measure how cost grows with records, keys, windows, aggregates, partitions and slots."""
-    growth.run(context.obj, axis or list(growth.AXES), only or ["surecount", "flink-sql"], rounds, limit, to)
-
-
-@app.command("kills")
-def kills_command(
-    number: Annotated[int, typer.Option("--kills", min=1, help="Kill each program this often.")] = 30,
-    rate: Rate = 5_000,
-    seed: Annotated[int, typer.Option(help="Set the seed of events and kills.")] = 1,
-) -> None:
-    """Kill a spool and rsyslog in the same way, and count lost and doubled events."""
-    kills.run(number, rate, seed)
 
 
 @app.command("latency")
@@ -316,15 +174,6 @@ def latency_command(
 ) -> None:
     """Measure the time from the watermark to written and to readable results."""
     latency.run(rate, seconds, checkpoint, batch_time)
-
-
-@app.command("months")
-def months_command(
-    events: Annotated[int, typer.Option(min=10_000, help="Send this many events a month.")] = 1_000_000,
-    rounds: Annotated[int, typer.Option(min=1, help="Close each month this often, at first as dry runs.")] = 3,
-) -> None:
-    """Compare closing the twelfth month with closing the first, on a stack whose clock moves through a year."""
-    months.run(events, rounds)
 
 
 @app.command("running")
@@ -344,12 +193,6 @@ def running_command(
         running.throughput(on, keys, events, rounds, intervals)
 
 
-@app.command("start")
-def start_command(rounds: Annotated[int, typer.Option(min=1, help="Repeat the start this often.")] = 7) -> None:
-    """Measure the phases of a start, from the submission until all tasks run."""
-    start.run(rounds)
-
-
 @app.command("one-process")
 def one_process_command(
     rounds: Annotated[int, typer.Option(min=1, help="Measure this often.")] = 3,
@@ -357,61 +200,6 @@ def one_process_command(
 ) -> None:
     """Measure `serve --with-job` for a small team: memory, cores, and the time until it counts."""
     one_process.run(rounds, seconds)
-
-
-@app.command("deduplication")
-def deduplication_command(
-    context: typer.Context,
-    events: Annotated[int, typer.Option(min=1, help="Set the number of events.")] = 2_000_000,
-    duplicates: Annotated[float, typer.Option(help="Send this fraction of the events twice.")] = 0.1,
-    rounds: Annotated[int, typer.Option(help="Repeat each run this often, programs alternating.")] = 2,
-    alone: Annotated[bool, typer.Option("--alone", help="Do not run Flink SQL.")] = False,
-    heap: Annotated[bool, typer.Option("--heap", help="Also run Flink SQL with its ids on the heap.")] = False,
-    profile: Annotated[bool, typer.Option("--profile", help="Print CPU time by thread, too.")] = False,
-    limit: Annotated[int, typer.Option(help="Cancel a run after this many seconds.")] = 900,
-    batch_records: Annotated[int, typer.Option(help="Set performance.batch_records.")] = 100_000,
-    settings: Annotated[
-        list[str] | None, typer.Option("--set", metavar="KEY=VALUE", help="Change a Flink setting for both programs.")
-    ] = None,
-) -> None:
-    """Compare bounded ingest with Flink SQL's deduplication: time, state and memory."""
-    deduplication.run(
-        events, duplicates, rounds, limit, parse_settings(settings or []), batch_records=batch_records, alone=alone,
-        heap=heap, profile=profile, session=context.obj,
-    )  # fmt: skip
-
-
-@app.command("ids")
-def ids_command(
-    count: Annotated[int, typer.Option("--ids", min=500_000, help="Kill after this many ids.")] = 30_000_000,
-    horizon: Annotated[str, typer.Option(help="Set source.horizon.")] = "35 d",
-    remember: Annotated[str | None, typer.Option(help="Set source.remember.")] = None,
-    limit: Annotated[int, typer.Option(help="Give up after this many seconds.")] = 1_200,
-) -> None:
-    """Measure ingest with a month of ids in one bucket, old copies and a kill."""
-    ids.run(count, horizon, remember, limit)
-
-
-@app.command("distinct")
-def distinct_command(
-    context: typer.Context,
-    values: Annotated[int, typer.Option(min=1_000, help="Count this many values, then ten times as many.")] = 1_000_000,
-    worker_memory: Annotated[str, typer.Option(help="Set performance.worker_memory.")] = "512 MiB",
-    limit: Annotated[float, typer.Option(help="Cancel a run after this many seconds.")] = 300.0,
-) -> None:
-    """Measure state and worker memory of distinct counts, over 1,000 keys and in a single key."""
-    distinct.run(context.obj, values, worker_memory, limit)
-
-
-@app.command("rebuild")
-def rebuild_command(
-    context: typer.Context,
-    events: Annotated[
-        list[int] | None, typer.Option(min=1_000, help="Rebuild this many events. Repeatable. Default: 3,000,000.")
-    ] = None,
-) -> None:
-    """Compare `surecount rebuild` with its job alone, on the reference meter."""
-    rebuild.run(context.obj, events or [3_000_000])
 
 
 @app.command("subtotals")
@@ -456,15 +244,6 @@ def large_store_command() -> None:
     large_store.run()
 
 
-@app.command("recount")
-def recount_command(
-    context: typer.Context,
-    events: Annotated[int, typer.Option(min=1_000, help="Recount this many events.")] = 10_000_000,
-) -> None:
-    """Compare a recount with the aggregate job, with and without event ids, beside a running job."""
-    recount.run(context.obj, events)
-
-
 @app.command("breadth")
 def breadth_command(
     context: typer.Context,
@@ -478,15 +257,6 @@ def breadth_command(
 ) -> None:
     """Measure commands, HTTP routes and Python functions at two sizes, each beside its baseline."""
     run_breadth(context.obj, only or [], size, rounds, random.randrange(10_000) if seed is None else seed)
-
-
-@app.command("life")
-def life_command(
-    rate: Rate = 20_000,
-    rounds: Annotated[int, typer.Option(help="Kill each kind of process this often.")] = 5,
-) -> None:
-    """Measure how long results stop after a restart, rescale, upgrade, or kill of a process."""
-    life.run(rate, rounds)
 
 
 @app.command("restarts")
@@ -517,29 +287,6 @@ def long_outage_command(
     long_outage.run(only or (), rate, rounds)
 
 
-@app.command("monitoring")
-def monitoring_command(
-    events: Annotated[int, typer.Option(min=1, help="Give each bounded job this many events.")] = 5_000_000,
-    rounds: Annotated[int, typer.Option(min=1, help="Repeat each bounded job this often, alternately.")] = 5,
-    rate: Rate = 20_000,
-    seconds: Annotated[int, typer.Option(min=1, help="Measure the processes for this many seconds.")] = 60,
-) -> None:
-    """Measure what monitoring costs: the speed of jobs, and CPU time and memory of its processes."""
-    monitoring.run(events, rounds, rate, seconds)
-
-
-@app.command("outage")
-def outage_command(
-    rate: Rate = 20_000,
-    before: Annotated[int, typer.Option(help="Run this many seconds before the kill, so that the JVMs warm up.")] = 150,
-    away: Annotated[int, typer.Option(help="Keep the cluster down for this many seconds.")] = 60,
-    after: Annotated[int, typer.Option(help="Run this many seconds after its restart.")] = 75,
-    idle_after: Annotated[int, typer.Option(help="Set source.idle_after, in seconds.")] = outage.IDLE_AFTER_S,
-) -> None:
-    """Kill the cluster of one of two pathways for a while. Measure gaps in the results, and audit."""
-    outage.run(rate, before, away, after, idle_after)
-
-
 @app.command("pages")
 def pages_command(
     context: typer.Context,
@@ -567,20 +314,6 @@ def planted_command(
     planted.measure(only or list(planted.PLANTED), seed, minutes, rate)
 
 
-@app.command("questions")
-def questions_command(
-    rows: Annotated[
-        int, typer.Option(min=questions.KEYS, help="Fill each database with this many windows.")
-    ] = 10_000_000,
-    rounds: Annotated[int, typer.Option(min=5, help="Ask each kind of question this often.")] = 1_000,
-    only: Annotated[
-        list[str] | None, typer.Option(help=f"Ask only this database: {', '.join(questions.STORES)}. Repeatable.")
-    ] = None,
-) -> None:
-    """Measure how fast a view answers over HTTP."""
-    questions.run(rows, rounds, only or list(questions.STORES))
-
-
 @app.command("sizing")
 def sizing_command(
     events: Annotated[int, typer.Option(min=1, help="Give each job this many events.")] = 5_000_000,
@@ -588,43 +321,3 @@ def sizing_command(
 ) -> None:
     """Compare the model of `surecount size` with time, memory and state of bounded jobs."""
     sizing.run(events, limit)
-
-
-@app.command("spool")
-def spool_command(
-    rate: Rate = 5_000,
-    seconds: Annotated[float, typer.Option(help="Send for this many seconds in each case.")] = 20.0,
-    spooled: Annotated[int, typer.Option(help="Also measure with this many GiB in the spool.")] = 0,
-    folder: Annotated[Path | None, typer.Option("--dir", help="Use a folder on this disk.")] = None,
-) -> None:
-    """Measure how many events a spool accepts, how long requests take, and its memory."""
-    spool.run(seconds, rate, spooled, folder)
-
-
-@app.command("state")
-def state_command(
-    rate: Rate = 20_000,
-    seconds: Annotated[int, typer.Option(help="Measure for this many seconds.")] = 600,
-    keys: Annotated[int, typer.Option(help="Set the number of keys.")] = 10_000,
-) -> None:
-    """Measure the size of checkpoints while windows stay open."""
-    state.run(rate, seconds, keys)
-
-
-@app.command("throughput")
-def throughput_command(
-    rounds: Annotated[int, typer.Option(help="Repeat each run this often, programs alternating.")] = 3,
-    only: Annotated[list[throughput.Case] | None, typer.Option(help="Run only this case. Repeatable.")] = None,
-    peer: Annotated[
-        Path | None,
-        typer.Option(
-            exists=True,
-            dir_okay=False,
-            help="Compare with this PyFlink program on the same topic. It gets --src, --results and --rejects TOPIC, "
-            "--bootstrap SERVERS, --checkpoints URL and --bounded.",
-        ),
-    ] = None,
-    limit: Annotated[int, typer.Option(help="Cancel a run after this many seconds.")] = 300,
-) -> None:
-    """Measure the elapsed time of bounded runs, and audit each."""
-    throughput.run(rounds, only or list(throughput.Case), peer, limit)

@@ -93,8 +93,8 @@ def warm_up(session: Session, driver: Driver, peers: Mapping[str, Peer], size: i
             session.warm.add(peer.about.name)
 
 
-def keep(to: Path, name: str, runs: Sequence[Any], text: str, picture: str = "") -> None:
-    """Print a table, and write it to the folder ``to``, with all runs as JSON and an optional SVG chart."""
+def keep(to: Path, name: str, runs: Sequence[Any], text: str) -> None:
+    """Print a table, and write it to the folder ``to``, with all runs as JSON."""
     if not runs:
         return
     page = f"{machine()}\n\n{text}"
@@ -102,8 +102,6 @@ def keep(to: Path, name: str, runs: Sequence[Any], text: str, picture: str = "")
     stem = f"{name}-{datetime.now(UTC):%Y%m%dT%H%M%SZ}"
     to.joinpath(f"{stem}.json").write_text(json.dumps([asdict(one) for one in runs], indent=1) + "\n")
     to.joinpath(f"{stem}.md").write_text(page)
-    if picture:
-        to.joinpath(f"{stem}.svg").write_text(picture)
     out.print(page, highlight=False, soft_wrap=True, markup=False)
     out.print(f"written to {to / stem}.*", highlight=False, soft_wrap=True)
 

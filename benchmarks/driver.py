@@ -80,11 +80,11 @@ class Driver:
         self._on, self._case, self._limit_s, self._profile = on, case, limit_s, profile
         self._kafka = Kafka(bootstrap_servers=on.stack.bootstrap_servers)
         self._admin = AdminClient({"bootstrap.servers": on.stack.bootstrap_servers})
-        self._filled: dict[tuple[int, bool], Filled] = {}
+        self._filled: dict[int, Filled] = {}
 
     def run(self, name: str, peer: Peer, count: int) -> Run:
         """Run a program once, and delete its topics and files."""
-        source = self._source(count, sentinel_per_key=peer.sentinel_per_key)
+        source = self._source(count)
         results = Results(replace(self._case.events, count=count), source.start_ms)
         try:
             with self._work(peer, source) as work, err.status(f"{self._case.name}: {name}, {count:,} events"):
@@ -95,7 +95,7 @@ class Driver:
 
     def floor(self, count: int) -> Run:
         """Measure a Java consumer that only reads the events."""
-        source = self._source(count, sentinel_per_key=False)
+        source = self._source(count)
         with err.status(f"{self._case.name}: {FLOOR}, {count:,} events"):
             seconds, cpu_s = read(self._kafka.bootstrap_servers, source.topic, source.records)
         return Run(self._case.name, FLOOR, count, seconds, cpu_s)
@@ -106,19 +106,12 @@ class Driver:
             self._on.delete(filled.topic for filled in self._filled.values())
         self._filled.clear()
 
-    def _source(self, count: int, *, sentinel_per_key: bool) -> Filled:
-        wanted = count, sentinel_per_key
-        if wanted not in self._filled:
+    def _source(self, count: int) -> Filled:
+        if count not in self._filled:
             topic, events = f"{self._case.topic}-{uuid.uuid4().hex[:8]}", replace(self._case.events, count=count)
             with err.status(f"generating {count:,} events"):
-                self._filled[wanted] = fill(
-                    self._kafka.bootstrap_servers,
-                    topic,
-                    self._case.partitions,
-                    events,
-                    sentinel_per_key=sentinel_per_key,
-                )
-        return self._filled[wanted]
+                self._filled[count] = fill(self._kafka.bootstrap_servers, topic, PARTITIONS, events)
+        return self._filled[count]
 
     @contextmanager
     def _work(self, peer: Peer, source: Filled) -> Iterator[Work]:

@@ -35,8 +35,6 @@ RESULTS_TOPIC = {"retention.ms": "-1", "message.timestamp.type": "LogAppendTime"
 _DISORDER_MS = 4_000
 _AMOUNTS = 1_000
 _GARBAGE_EVERY = 200
-# How many events lie between an event and its duplicate.
-_DUPLICATE_AFTER = 1_000
 # Primes, so that each aggregate gets all keys, each in a different order.
 _STEPS = (1, 7_919, 104_729, 1_299_709, 15_485_863)
 # Sentinels per partition. Programs may check the watermark only every few records, and after a shuffle by key, each
@@ -77,7 +75,6 @@ class Events:
     - ``count`` events have ``keys`` distinct keys, each about ``per_window`` times in a window. They are up to 4 s out
       of order.
     - Values have this ``shape``. Plain ones have about ``size`` bytes, and ``aggregates`` key fields, at most 5.
-    - A fraction ``duplicates`` of the events comes a second time, soon after the first.
     - In the shape ``distinct``, each key has ``values`` users of its own, which take turns.
     """
 
@@ -89,7 +86,6 @@ class Events:
     window_ms: int = 60_000
     seed: int = 1
     shape: Shape = "plain"
-    duplicates: float = 0.0
     values: int = 1
 
     @property
@@ -113,12 +109,9 @@ class Events:
         return Columns(ms, keys, (chance >> 24) % _AMOUNTS, (chance >> 32) % 60_000, chance, garbage, user)
 
     def slices(self) -> Iterator[Ints]:
-        """Return the numbers of the events in the order of their records, with duplicates, a slice at a time."""
+        """Return the numbers of the events, a slice at a time."""
         for first in range(0, self.count, SLICE):
-            numbers = np.arange(first, min(first + SLICE, self.count), dtype=np.int64)
-            again = numbers[_pseudorandom(-numbers) % 1_000_000 < self.duplicates * 1_000_000]
-            order = np.argsort(np.concatenate([numbers, again + _DUPLICATE_AFTER]), kind="stable")
-            yield np.concatenate([numbers, again])[order]
+            yield np.arange(first, min(first + SLICE, self.count), dtype=np.int64)
 
 
 @dataclass(frozen=True)
@@ -130,11 +123,6 @@ class Filled:
     records: int
 
 
-def key_name(number: int) -> str:
-    """Return a key as text."""
-    return f"k{number:07}"
-
-
 def values(events: Events, start_ms: int) -> Iterator[tuple[int, bytes]]:
     """Return event time, in ms since 1970, and value of each record, in order."""
     for numbers in events.slices():
@@ -142,44 +130,32 @@ def values(events: Events, start_ms: int) -> Iterator[tuple[int, bytes]]:
         yield from zip((columns.ms + start_ms).tolist(), _render(events, columns, start_ms), strict=True)
 
 
-def fill(
-    servers: str,
-    topic: str,
-    partitions: int,
-    events: Events,
-    *,
-    sentinels: bool = True,
-    sentinel_per_key: bool = False,
-    stamped: bool = True,
-) -> Filled:
+def fill(servers: str, topic: str, partitions: int, events: Events) -> Filled:
     """Create a topic with these events. Raises SurecountError if a record was not delivered.
 
     Each key is in a single partition if ``keys`` is a multiple of ``partitions``. Sentinels are some minutes later than
-    the last event. With ``sentinel_per_key``, each key gets one, for programs that close a key's windows only by its
-    own events. Kafka timestamps are the event times if ``stamped``, and otherwise the present time.
+    the last event. Kafka timestamps are the event times.
     """
     start_ms = events.starts(time.time_ns() // 1_000_000)
     records = 0
-    with producing(servers, topic, partitions, stamped=stamped) as send:
+    with producing(servers, topic, partitions) as send:
         for numbers in events.slices():
             for partition in range(partitions):
                 columns = events.columns(numbers[numbers % partitions == partition])
                 records += send(partition, (columns.ms + start_ms).tolist(), _render(events, columns, start_ms))
         last_ms = start_ms + events.windows * events.window_ms + _SENTINEL_MS
-        for partition in range(partitions if sentinels else 0):
+        for partition in range(partitions):
             names = [f"{SENTINEL}-{number}" for number in range(_SENTINELS)]
-            # Use the partition of the key's events. From another one, a sentinel could be read before them.
-            names += [key_name(key) for key in range(partition, events.keys, partitions)] if sentinel_per_key else []
             records += send(partition, [last_ms] * len(names), _sentinels(events, names, last_ms))
     return Filled(topic, start_ms, records)
 
 
 @contextmanager
-def producing(servers: str, topic: str, partitions: int, *, stamped: bool = True) -> Iterator[Callable[..., int]]:
+def producing(servers: str, topic: str, partitions: int) -> Iterator[Callable[..., int]]:
     """Create a topic, and yield a function that sends to it. Raises SurecountError if a record was not delivered.
 
-    The function takes a partition, Kafka timestamps, which are used if ``stamped``, values, and optionally the headers
-    of each. It counts the values.
+    The function takes a partition, Kafka timestamps, values, and optionally the headers of each. It counts the
+    values.
     """
     admin = AdminClient({"bootstrap.servers": servers})
     admin.create_topics([NewTopic(topic, partitions, config=_TOPIC)])[topic].result(timeout=10)
@@ -195,8 +171,8 @@ def producing(servers: str, topic: str, partitions: int, *, stamped: bool = True
         def send(partition: int, times: list[int], rendered: list[bytes], headers: Sequence[Headers] = ()) -> int:
             while len(producer) > 2 * SLICE:
                 producer.poll(0.01)
-            none, stamps = repeat(None), times if stamped else repeat(0)
-            columns: list[Any] = [repeat(topic), rendered, none, repeat(partition), none, none, stamps]
+            none = repeat(None)
+            columns: list[Any] = [repeat(topic), rendered, none, repeat(partition), none, none, times]
             # The loop of ``map`` runs in C.
             deque(map(producer.produce, *columns, *([headers] if headers else [])), 0)
             return len(rendered)

@@ -182,18 +182,17 @@ class Gaps:
         vertex = flink.get(f"/jobs/{job_id}/vertices/{flink.vertices(job_id)[0]['id']}")
         return str(vertex["subtasks"][0]["taskmanager-id"])
 
-    def kill(self, what: str, pid: int | None, *, has_steps: bool = True) -> None:
+    def kill(self, what: str, pid: int) -> None:
         """Kill a process, and wait for the recovery."""
         wait_until(lambda: self._result_age_s() < _RECENT_S, TIMEOUT_S, "recent results", seen=self._result_age_s)
         began, now_ms = time.monotonic(), time.time_ns() // 1_000_000
-        if pid is not None:
-            os.kill(pid, signal.SIGKILL)
+        os.kill(pid, signal.SIGKILL)
         with err.status(f"{what}: waiting for the next result"):
             later = lambda: self.results.latest_end_ms > now_ms  # noqa: E731
             wait_until(later, TIMEOUT_S, f"a result after the kill ({what})", poll_s=0.02)
         next_s = time.monotonic() - began
         self._wait_until_recovered()
-        steps = recovery(self.on.flink, self._job_id(), now_ms) if has_steps else {}
+        steps = recovery(self.on.flink, self._job_id(), now_ms)
         self.measured[what].append(Gap(self.results.longest_gap(began), next_s, steps))
         err.print(f"{what}: {next_s:.1f} s", highlight=False)
 

@@ -26,7 +26,7 @@ PAGE = PROJECT / "docs/about/results.md"
 _SECTION = re.compile(r"^<!-- bench ([^\n]+) -->\n.*?^<!-- end -->$", re.MULTILINE | re.DOTALL)
 _TABLE = re.compile(r"(?:^\|.*\n)+", re.MULTILINE)
 # These commands use the session's stack, as does the comparison, whose arguments begin with an option.
-_SHARING = ("-", "backlog", "deduplication", "distinct", "footprint", "growth", "live", "meter", "recount", "tenfold")
+_SHARING = ("-", "footprint", "live", "meter")
 
 
 def run(only: Sequence[str], session: Session, invoke: Callable[[list[str]], object], *, empty: bool = False) -> None:

@@ -6,8 +6,8 @@ import time
 import uuid
 
 from benchmarks.audited_meter import Cost, command, fill, follow, pipeline_file
+from benchmarks.catching_up import catch_up
 from benchmarks.meter.records import Records
-from benchmarks.rebuild import catch_up
 from benchmarks.session import Session
 from benchmarks.stage import Stage
 from benchmarks.tables import markdown

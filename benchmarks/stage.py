@@ -26,22 +26,6 @@ from surecount.operate.lifecycle.submit import submit
 from tests.support.workspace import Workspace, workspace
 
 PARTITIONS = cases.PARTITIONS
-TOTALS = """
-[source]
-topics = ["{topic}"]
-event_time = {{ field = "ts", unit = "ms" }}
-out_of_orderness = "5 s"
-
-[[aggregate]]
-name = "totals"
-key = ["key"]
-sum = ["amount"]
-window = "1 min"
-
-[checkpoint]
-interval = "5 s"
-"""
-"""Count and sum per key and minute of event time, from ``topic``."""
 
 
 @dataclass(frozen=True)
@@ -67,8 +51,8 @@ class Stage(Workspace):
         found = [one for one in processes.find(self.stack.directory) if role_of(one.name) in roles]
         return [one.pid for one in found if one.main or with_helpers]
 
-    def run(self, program: Path, arguments: list[str], main_class: str | None = None) -> str:
-        """Submit another PyFlink program, or a jar with its ``main_class``, and return the job id.
+    def run(self, program: Path, arguments: list[str]) -> str:
+        """Submit another PyFlink program, and return the job id.
 
         It gets the same client as surecount's jobs. Raises SurecountError with Flink's message.
         """
@@ -76,7 +60,7 @@ class Stage(Workspace):
         command = [
             str(Path(environment["FLINK_BIN_DIR"]) / "flink"), "run", "--detached",
             "--jobmanager", self.flink.url.removeprefix("http://"),
-            *(["--class", main_class] if main_class else ["--python"]), str(program), *arguments,
+            "--python", str(program), *arguments,
         ]  # fmt: skip
         done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
         found = re.search(r"JobID ([0-9a-f]{32})", done.stdout + done.stderr)

@@ -12,8 +12,8 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 from benchmarks.audited_meter import Cost, command, fill, follow, pipeline_file
+from benchmarks.catching_up import catch_up
 from benchmarks.meter.records import Records
-from benchmarks.rebuild import catch_up
 from benchmarks.sampling import Usage
 from benchmarks.session import Session
 from benchmarks.stage import Stage

@@ -17,7 +17,7 @@ import pyarrow as pa
 from benchmarks.breadth import checks
 from benchmarks.breadth.costs import Cost
 from benchmarks.breadth.workload import AGGREGATE, MONTH, MONTH_KEYWORDS, PERIOD, REASON, Workload
-from benchmarks.rebuild import catch_up
+from benchmarks.catching_up import catch_up
 from surecount.model import config
 
 _THIRDS = MONTH[1], "2026-04-11", "2026-04-21", MONTH[3]

@@ -14,7 +14,7 @@ import orjson
 
 from benchmarks.breadth import log
 from benchmarks.breadth.costs import SURECOUNT, Cost, measure
-from benchmarks.rebuild import catch_up
+from benchmarks.catching_up import catch_up
 from benchmarks.stage import Stage
 from surecount.model import config
 

@@ -121,18 +121,16 @@ def draw(records: Records, span_ms: int = SPAN_MS) -> Drawn:
     )  # fmt: skip
 
 
-def batches(
-    records: Records, size: int = SLICE, start_ms: int = START_MS, span_ms: int = SPAN_MS
-) -> Iterator[tuple[list[int], list[bytes]]]:
+def batches(records: Records, size: int = SLICE) -> Iterator[tuple[list[int], list[bytes]]]:
     """Return Kafka timestamps and values of the records, in the order of arrival, ``size`` at a time."""
     layout = _DATA_LAYOUT if records.are_binary else _LAYOUT
-    for times, texts in _texts(records, size, start_ms, span_ms):
+    for times, texts in _texts(records, size):
         yield times, _rendered(layout, texts)
 
 
 def header_batches(records: Records, size: int = SLICE) -> Iterator[list[Headers]]:
     """Return the headers of binary events, in the same parts as :func:`batches`."""
-    for _, texts in _texts(records, size, START_MS, SPAN_MS):
+    for _, texts in _texts(records, size):
         columns = [zip(repeat(name), _rendered(layout, texts)) for name, layout in _HEADER_LAYOUTS.items()]
         yield [*map(list, zip(*columns, strict=True))]
 
@@ -142,18 +140,18 @@ def _rendered(layout: str, texts: dict[str, pa.Array]) -> list[bytes]:
     return layouts.render([layout], np.zeros(count, np.int64), texts) if "<" in layout else [layout.encode()] * count
 
 
-def _texts(records: Records, size: int, start_ms: int, span_ms: int) -> Iterator[tuple[list[int], dict[str, pa.Array]]]:
-    drawn = draw(records, span_ms)
+def _texts(records: Records, size: int) -> Iterator[tuple[list[int], dict[str, pa.Array]]]:
+    drawn = draw(records)
     for first in range(0, records.count, size):
         rows = drawn.event[first : first + size]
         texts = {
             "id": uuids(drawn.ids[rows]),
-            "time": rfc3339(drawn.ms[rows] + start_ms),
+            "time": rfc3339(drawn.ms[rows] + START_MS),
             "type": pa.array(drawn.type[rows]).cast(pa.string()),
             "customer": pc.ascii_lpad(pa.array(drawn.customer[rows]).cast(pa.string()), 6, "0"),
             "tokens": pa.array(drawn.tokens[rows]).cast(pa.string()),
         }
-        times = (drawn.arrival_ms[first : first + size] + start_ms).tolist()
+        times = (drawn.arrival_ms[first : first + size] + START_MS).tolist()
         yield times, texts
 
 

@@ -8,7 +8,6 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass, replace
 from functools import partial
-from pathlib import Path
 
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
@@ -48,12 +47,11 @@ class BoundedRun(Run):
 class Jobs:
     """The jobs of a run. Each of ``submits`` submits one, after the one before it has ended.
 
-    ``outputs`` are the topics with results and corrections, and ``file`` is surecount's pipeline file.
+    ``outputs`` are the topics with results and corrections.
     """
 
     submits: Sequence[Callable[[], FlinkRun]]
     outputs: Sequence[str]
-    file: Path | None = None
 
 
 def jobs_of(peer: Peer, work: Workload) -> AbstractContextManager[Jobs]:
@@ -104,7 +102,7 @@ def _of_surecount(peer: Ours, work: Workload, name: str) -> Iterator[Jobs]:
 
     try:
         submits = [partial(submit, job.short_name) for job in pipeline.jobs]
-        yield Jobs(submits, [pipeline.topics.results, pipeline.topics.corrections], file)
+        yield Jobs(submits, [pipeline.topics.results, pipeline.topics.corrections])
     finally:
         peer.stage.delete(topics.existing(pipeline.kafka, pipeline.topics.all))
 

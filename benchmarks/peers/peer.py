@@ -62,9 +62,6 @@ class Running(Protocol):
 class Peer(ABC):
     """A program that can be started on given work."""
 
-    sentinel_per_key = False
-    """Whether only events of the same key close a key's windows."""
-
     @property
     @abstractmethod
     def about(self) -> About:

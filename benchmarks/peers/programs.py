@@ -1,15 +1,12 @@
-"""Python environments and processes for compared programs."""
+"""Commands and processes of compared programs."""
 
 from __future__ import annotations
 
 import os
-import re
 import subprocess
-import sys
 import time
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
-from types import MappingProxyType
 
 import psutil
 
@@ -18,29 +15,6 @@ from surecount.errors import SurecountError
 ROOT = Path(__file__).parents[2]
 _STOP_S = 30
 _OUTPUT_CHARS = 3_000
-# Variables of the benchmark's own Python environment, which must not affect the programs.
-_REMOVED_VARIABLES = {"PYTHONPATH", "PYTHONHOME", "VIRTUAL_ENV"}
-
-
-def environment(folder: Path) -> Path:
-    """Return the ``python`` of ``folder/.venv``, with the packages of ``folder/requirements.txt``.
-
-    Creates the environment if it is missing or older than that file. Raises SurecountError with the end of pip's
-    output.
-    """
-    requirements, venv = folder / "requirements.txt", folder / ".venv"
-    python, stamp = venv / "bin" / "python", venv / ".installed"
-    if stale(stamp, requirements):
-        run([sys.executable, "-m", "venv", "--clear", str(venv)])
-        run([str(python), "-m", "pip", "install", "--quiet", "--disable-pip-version-check", "-r", str(requirements)])
-        stamp.touch()
-    return python
-
-
-def pinned(folder: Path, package: str) -> str:
-    """Return the version of a package in ``folder/requirements.txt``."""
-    lines = (folder / "requirements.txt").read_text(encoding="utf-8").splitlines()
-    return next(line.partition("==")[2] for line in lines if re.split(r"[\[=]", line)[0] == package)
 
 
 def stale(stamp: Path, source: Path) -> bool:
@@ -50,7 +24,7 @@ def stale(stamp: Path, source: Path) -> bool:
 
 def run(command: Sequence[str]) -> str:
     """Run a command and return its output. Raises SurecountError with the end of its output if it fails."""
-    done = subprocess.run(command, capture_output=True, text=True, check=False, env=_environment())
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
     if done.returncode:
         output = (done.stdout + done.stderr)[-_OUTPUT_CHARS:]
         raise SurecountError(f"{' '.join(command)} failed with exit code {done.returncode}:\n{output}")
@@ -63,16 +37,11 @@ class Processes:
     Logs and temporary files are in ``folder``.
     """
 
-    def __init__(
-        self,
-        commands: Mapping[str, Sequence[str]],
-        folder: Path,
-        variables: Mapping[str, str] = MappingProxyType({}),
-    ) -> None:
+    def __init__(self, commands: Mapping[str, Sequence[str]], folder: Path) -> None:
         self._logs = {name: folder / f"{name}.log" for name in commands}
         self._began = time.time()
         self._started: dict[str, psutil.Popen] = {}
-        environment = {**_environment(), "TMPDIR": str(folder), **variables}
+        environment = {**os.environ, "TMPDIR": str(folder)}
         try:
             for name, command in commands.items():
                 with self._logs[name].open("wb") as log:
@@ -116,7 +85,3 @@ class Processes:
             left.kill()
         psutil.wait_procs(alive)
         self._started.clear()
-
-
-def _environment() -> dict[str, str]:
-    return {name: value for name, value in os.environ.items() if name not in _REMOVED_VARIABLES}

@@ -18,17 +18,13 @@ their key is ``subject``:
 - ``distinct``: as ``usage``. Results also have ``"distinct"``, the exact number of different ``data.user``.
 - ``avro``, ``protobuf``: as ``usage``, in these formats without a registry. ``time`` is a timestamp. The schemas are
   ``benchmarks/usage.avsc`` and ``usage.proto``.
-
-Programs import this module in their own environments, so it uses only the standard library.
 """
 
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
 from dataclasses import asdict, dataclass
 from pathlib import Path
-from typing import Any
 
 
 @dataclass(frozen=True)
@@ -61,18 +57,6 @@ def to_json(work: Work) -> str:
     return json.dumps(asdict(work), default=str)
 
 
-def from_json(text: str) -> Work:
-    """Decode the work."""
-    fields = json.loads(text)
-    return Work(**{**fields, "folder": Path(fields["folder"])})
-
-
 def key_fields(work: Work) -> list[str]:
     """Return the key field of each aggregate: ``key``, ``key_1``, …"""
     return ["key", *(f"key_{number}" for number in range(1, work.aggregates))]
-
-
-def result(work: Work, aggregate: int, key: str, start: int, count: int, total: int) -> dict[str, Any]:
-    """Return a record for the results topic. ``start`` is in ms since 1970."""
-    number: Mapping[str, int] = {"aggregate": aggregate} if work.aggregates > 1 else {}
-    return {**number, "key": key, "start": start, "count": count, "sum": total}

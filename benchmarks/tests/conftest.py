@@ -1,5 +1,5 @@
-"""The benchmarks' own tests share the stack and the hooks of the product's tests."""
+"""The benchmarks' own tests use the stack of the product's tests, and keep its logs after a failure."""
 
-from tests.conftest import no_jobs_left, pytest_configure, pytest_runtest_makereport, stack
+from tests.conftest import no_jobs_left, pytest_runtest_makereport, stack
 
-__all__ = ["no_jobs_left", "pytest_configure", "pytest_runtest_makereport", "stack"]
+__all__ = ["no_jobs_left", "pytest_runtest_makereport", "stack"]

@@ -8,12 +8,15 @@ from dataclasses import replace
 from datetime import datetime
 
 import fastavro
+import pytest
 from google.protobuf import descriptor_pool, json_format, message_factory
 
 from benchmarks.binary_layouts import SCHEMAS
 from benchmarks.events import Events, values
 from surecount.model.registry import protoc
 from surecount.model.registry.schemas import Schema
+
+pytestmark = pytest.mark.release
 
 EVENTS = Events(3_000, keys=10, per_window=100, shape="usage")
 

@@ -23,6 +23,8 @@ from surecount._util.places import PROJECT
 from surecount.cli import main
 from surecount.errors import SurecountError
 
+pytestmark = pytest.mark.release
+
 
 def counted(seed: int, folder: Path) -> tuple[Workload, list[checks.Row]]:
     work = Workload(draw_shape(seed), 300, folder / "work", lambda: pytest.fail("it needs no stack"))

@@ -4,16 +4,15 @@ from __future__ import annotations
 
 import re
 from dataclasses import replace
-from xml.etree import ElementTree
 
 import pytest
 
-from benchmarks import growth
 from benchmarks.cases import CASES
 from benchmarks.compare import profiles, table
 from benchmarks.driver import Run
 from benchmarks.threads import parse_stat
-from tests.support.examples import full_suite_only
+
+pytestmark = pytest.mark.release
 
 GUARANTEES = {"surecount": "exactly-once", "other": "at-least-once"}
 
@@ -69,42 +68,7 @@ def test_threads_are_grouped_by_their_names_without_numbers(name: str, group: st
     assert parse_stat(f"77 ({name}) S 1 2 3 0 -1 4 5 6 7 8 300 40 9 9 20 0") == (group, 340)
 
 
-@full_suite_only
-def test_the_growth_table_and_chart_show_each_value() -> None:
-    runs = {
-        100: [run("surecount", 9, 2.0, 1.0), run("surecount", 9, 4.0, 3.0), run("other", 9, 7.0, 8.0)],
-        10_000: [run("surecount", 9, 5.0, 6.0), run("other", 9, None, wrong="1 wrong")],
-    }
-    assert growth.table("keys", runs).splitlines()[2:] == [
-        "| 100 | surecount | 3.0 | 2.0 | 2 | exact | defaults |",
-        "| 100 | other | 7.0 | 8.0 | 2 | exact | defaults |",
-        "| 10,000 | surecount | 5.0 | 6.0 | 2 | exact | defaults |",
-        "| 10,000 | other | – | – | – | 1 wrong | defaults |",
-    ]
-    drawn = growth.chart("keys", runs)
-    assert {"keys", "s", "CPU s", "surecount", "other"} <= set(ElementTree.fromstring(drawn).itertext())
-    assert drawn == growth.chart("keys", runs)
-
-
-@pytest.mark.parametrize("name", growth.AXES)
-def test_each_axis_changes_the_quantity_that_it_is_named_after(name: str) -> None:
-    for value, case in growth.AXES[name].cases.items():
-        (count,) = case.sizes
-        events = replace(case.events, count=count)
-        grown = {
-            "records": count,
-            "keys": events.keys,
-            "windows": events.windows,
-            "aggregates": events.aggregates,
-            "partitions": case.partitions,
-            "slots": case.slots,
-        }
-        assert grown[name] == value
-        assert events.keys % case.partitions == 0  # so that each key is in one partition
-
-
 def test_each_case_has_its_own_valid_topic_name() -> None:
-    cases = [*CASES.values(), *(case for axis in growth.AXES.values() for case in axis.cases.values())]
-    topics = {case.topic for case in cases}
-    assert len(topics) == len(cases)
+    topics = {case.topic for case in CASES.values()}
+    assert len(topics) == len(CASES)
     assert [topic for topic in topics if not re.fullmatch("[A-Za-z0-9._-]{1,200}", topic)] == []

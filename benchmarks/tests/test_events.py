@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import json
 import math
-from collections import Counter, defaultdict
+from collections import defaultdict
+from dataclasses import replace
 from datetime import datetime
 from decimal import Decimal
 
@@ -12,9 +13,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from benchmarks.cases import record_values
-from benchmarks.events import SENTINEL, Events, key_name, values
+from benchmarks.cases import CASES
+from benchmarks.events import SENTINEL, Events, values
 from benchmarks.truth import Results
+
+pytestmark = pytest.mark.release
 
 EVENTS = st.builds(
     Events,
@@ -72,7 +75,7 @@ def test_results_of_sentinel_events_are_ignored(events: Events) -> None:
     results = reported(events, counted(events))
     after = START_MS + events.windows * events.window_ms
     results.add(0, SENTINEL, after, 1, 0)
-    results.add(0, key_name(0), after + events.window_ms, 1, 0)
+    results.add(0, "k0000000", after + events.window_ms, 1, 0)
     assert results.wrong() == ""
 
 
@@ -134,12 +137,8 @@ def test_distinct_counts_are_checked_and_each_key_has_its_own_users(off, wrong) 
     assert len({one["user"] for data in found.values() for one in data}) == 120
 
 
-def test_duplicates_repeat_whole_values() -> None:
-    events = Events(5_000, keys=10, per_window=100, shape="usage", duplicates=0.1)
-    times = Counter(value for _, value in values(events, START_MS))
-    assert len({json.loads(value)["id"] for value in times}) == len(times) == 5_000
-    assert max(times.values()) == 2
-    assert 400 < times.total() - 5_000 < 600
+def record_values(case, count):
+    return [value for _, value in values(replace(CASES[case].events, count=count), START_MS)]
 
 
 def test_the_cases_have_the_values_that_the_docs_describe() -> None:

@@ -4,12 +4,16 @@ from __future__ import annotations
 
 from argparse import Namespace
 
+import pytest
+
 from benchmarks.compare import table
 from benchmarks.driver import Run
 from benchmarks.fairness import BestSettings
 from benchmarks.peers.flink_sql.peer import FlinkSql
 from surecount.datastream.connectors import record_batch_properties
 from tests.support.meter_events import pipeline
+
+pytestmark = pytest.mark.release
 
 
 def rounds(count, seconds):

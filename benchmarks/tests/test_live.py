@@ -12,7 +12,7 @@ import pytest
 
 from benchmarks import pages
 from benchmarks.fairness import BestSettings
-from benchmarks.live import backlog, beside_sql, reference, report
+from benchmarks.live import beside_sql, reference, report
 from benchmarks.live.feed import Feed, supply
 from benchmarks.live.jobs import month_of
 from benchmarks.live.report import LiveRun, Phase
@@ -21,6 +21,8 @@ from benchmarks.session import Session
 from surecount.errors import SurecountError
 from surecount.model import config
 from tests.support import reference_meter
+
+pytestmark = pytest.mark.release
 
 FEBRUARY_MS = 1_769_904_000_000
 
@@ -181,11 +183,3 @@ def test_a_backlog_has_the_same_values_as_a_feed():
     feed, topic = fed(seconds=6)
     drawn = supply(5_000).drawn
     assert sorted(reference.values(drawn, drawn.event, feed.times)) == sorted(topic.values)
-
-
-def test_backlogs_are_compared_without_their_starts():
-    def costs(*seconds):
-        return [backlog.Cost(cpu_s / 2, cpu_s, 1.0) for cpu_s in seconds]
-
-    table = backlog.table({1: costs(22, 21, 30), 8: costs(40, 38, 41)}, {1: costs(2, 1, 3), 8: costs(10, 10, 9)})
-    assert table.splitlines()[-1] == "| 8 | 20.0 | 40.0 | 10.0 | 30.0 | 1.50 | 30.0 28.0 31.0 | 1.00 × |"

@@ -4,6 +4,8 @@ import pytest
 
 from benchmarks.long_outage import CountAndSum, KeyWindow, Losses, compared
 
+pytestmark = pytest.mark.release
+
 FIRST, SECOND, OTHER = KeyWindow("a", 0), KeyWindow("a", 1_000), KeyWindow("b", 0)
 DUE = {FIRST: CountAndSum(3, 30), SECOND: CountAndSum(4, 40)}
 RIGHT = {window: [numbers] for window, numbers in DUE.items()}

@@ -1,4 +1,4 @@
-"""The records of the benchmarks `meter` and `tenfold`, their totals, and the check of results."""
+"""The records of the benchmark `meter`, their totals, and the check of results."""
 
 from __future__ import annotations
 
@@ -10,12 +10,13 @@ from datetime import UTC, datetime
 
 import pytest
 
-from benchmarks.meter import tenfold
 from benchmarks.meter.beside_sql import ROWS
-from benchmarks.meter.records import SPAN_MS, Records, batches, draw, header_batches
+from benchmarks.meter.records import Records, batches, draw, header_batches
 from benchmarks.meter.totals import wrong
 from benchmarks.meter.workload import Workload
 from surecount.model import config
+
+pytestmark = pytest.mark.release
 
 SMALL = Records(2_000, customers=20)
 
@@ -106,29 +107,6 @@ def test_the_rows_have_their_records_aggregates_and_jobs():
     assert [len(pipeline.aggregate) for pipeline in pipelines] == [1, 12, 12, 1, 1, 1, 1]
     assert [len(pipeline.jobs) for pipeline in pipelines] == [1] * 7
     assert [pipeline.is_inline for pipeline in pipelines] == [False] * 4 + [True] * 3
-
-
-@pytest.mark.parametrize("factor", tenfold.FACTORS)
-def test_a_case_of_tenfold_has_ten_times_one_factor_alone(factor):
-    def sizes(work):
-        windows, records = SPAN_MS // (work.minutes * 60_000), work.records
-        return {
-            "windows": windows,
-            "aggregates": len(work.aggregates),
-            "keys": records.customers,
-            "ids": records.events,
-        }
-
-    base, case = map(sizes, tenfold.FACTORS[factor])
-    assert case == {**base, factor: 10 * base[factor]}
-
-
-def test_a_case_of_tenfold_is_compared_with_its_own_base():
-    (base, keys), (with_ids, ids) = tenfold.FACTORS["keys"], tenfold.FACTORS["ids"]
-    seconds = {base: (1, 1, 1), keys: (2, 3, 4), with_ids: (4, 2, 1), ids: (20, 18, 1)}
-    costs = {case: tenfold.Cost(1_000, times) for case, times in seconds.items()}
-    rows = tenfold.table(costs, {base: base, keys: base, with_ids: with_ids, ids: with_ids}).splitlines()
-    assert rows[-1] == "| 10 × ids | 2,100,000 | 1,000 | 20.0 | 5.0 | 18.0 | 9.0 | 1.0 | 1.0 |"
 
 
 def test_old_copies_come_long_after_their_events():

@@ -10,6 +10,8 @@ from benchmarks.pages import commands, with_tables
 from benchmarks.tables import MarkdownTable
 from surecount.errors import SurecountError
 
+pytestmark = pytest.mark.release
+
 PAGE = "# A\n<!-- bench life -->\nold\n<!-- end -->\ntext\n<!-- bench life --rounds 2 -->\nother\n<!-- end -->\n"
 
 

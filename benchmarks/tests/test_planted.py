@@ -12,6 +12,8 @@ from benchmarks.planted import PLANTED, Planted, code
 from surecount._util.places import PROJECT
 from surecount.cli import templates
 
+pytestmark = pytest.mark.release
+
 
 @pytest.mark.parametrize("planted", [planted for planted in PLANTED.values() if planted], ids=lambda p: p.what)
 def test_a_planted_fault_changes_one_file(planted: Planted, tmp_path: Path) -> None:

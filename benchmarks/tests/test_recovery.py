@@ -2,7 +2,11 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
+
 from benchmarks.recovery import steps
+
+pytestmark = pytest.mark.release
 
 KILLED_MS = 100_000
 

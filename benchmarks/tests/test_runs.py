@@ -21,6 +21,8 @@ from benchmarks.session import Session
 from benchmarks.stage import Stage
 from surecount.cluster.local.stack import Stack
 
+pytestmark = pytest.mark.release
+
 
 @pytest.mark.usefixtures("no_jobs_left")
 def test_a_run_on_mixed_records_is_exact_and_includes_the_python_workers(stack: Stack, tmp_path: Path) -> None:

@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import struct
-import time
 from collections import Counter
-from contextlib import contextmanager
 from types import SimpleNamespace
 
 from surecount.engine.decoding.event_times import OfRecords
@@ -19,8 +17,6 @@ from tests.simulation.flink.functions import KeyedProcess, KeyedState, Process
 from tests.simulation.flink.gathering import SENDER, PieceGatherer, Placement
 from tests.simulation.flink.operators import Attempt
 from tests.support.meter_events import START_MS, batch_of
-
-STEPS = ("decode", "deduplicate", "windows")
 
 
 def _opened(operator, state=None):
@@ -39,8 +35,8 @@ def _taken(operator):
 class Subtasks:
     """A job at some parallelism. With ``earlier``, it continues from the state of that one.
 
-    By step, ``cpu_s`` has the time of its functions, and ``elements`` how many they got. ``received`` has the bytes for
-    each subtask that deduplicates. ``records`` are the results and corrections, and ``dropped`` counts the copies.
+    By step, ``elements`` has how many its functions got. ``received`` has the bytes for each subtask that
+    deduplicates. ``records`` are the results and corrections, and ``dropped`` counts the copies.
     """
 
     def __init__(self, pipeline, parallelism, earlier=None):
@@ -48,7 +44,7 @@ class Subtasks:
         self._keys = placement.keys(pipeline.state.placement, self._spec.buckets, self._groups)
         self._owners = {key: placement.subtask_of(key, parallelism, self._groups) for key in self._keys}
         self._offsets = Counter()
-        self.cpu_s, self.elements, self.received = Counter(), Counter(), Counter()
+        self.elements, self.received = Counter(), Counter()
         self.records, self.dropped = [], 0
         self._decode = _opened(Process(DecodeById("job", self._spec, pipeline.source_topics, OfRecords())))
         running = {aggregate.name: aggregate.running for aggregate in pipeline.aggregate if aggregate.running}
@@ -94,8 +90,7 @@ class Subtasks:
         batch = batch_of(self._spec, events, sender, self._offsets[sender])
         self._offsets[sender] += len(events["ms"])
         self.elements["decode"] += 1
-        with self._timed("decode"):
-            self._decode.on_element(batch)
+        self._decode.on_element(batch)
         sent = _taken(self._decode)
         assert all(bucket != rows.REJECTS for bucket, _ in sent)
         return [(bucket, _without_spare(piece)) for bucket, piece in sent if bucket >= 0]
@@ -108,19 +103,12 @@ class Subtasks:
             gatherer.tick()
             elements = _taken(gatherer)
             self.elements[step] += len(elements)
-            with self._timed(step):
-                for element in elements:
-                    operator.on_element(element)
-                operator.on_watermark(gatherer, watermark)
-                operator.end_bundle()
+            for element in elements:
+                operator.on_element(element)
+            operator.on_watermark(gatherer, watermark)
+            operator.end_bundle()
             sent += _taken(operator)
         return sent
-
-    @contextmanager
-    def _timed(self, step):
-        began = time.process_time()
-        yield
-        self.cpu_s[step] += time.process_time() - began
 
 
 def _without_spare(piece):

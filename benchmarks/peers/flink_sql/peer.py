@@ -23,7 +23,6 @@ from surecount.errors import SurecountError
 
 _STOP_S = 10
 _LOG_CHARS = 3_000
-_BOUNDED_TASKS = ("deduplicate", "meter")
 
 
 @dataclass(frozen=True)
@@ -57,14 +56,14 @@ class FlinkSql(FlinkPeer):
         """Return the properties by which the consumers of a task differ from Kafka's defaults."""
         if self.consumer == DEFAULTS:
             return {}
-        return FETCHES if task in _BOUNDED_TASKS else FETCHES | GATHERED_FETCHES
+        return FETCHES if task == "meter" else FETCHES | GATHERED_FETCHES
 
     def start(self, work: Work) -> FlinkRun:
         """Start a run. Raises SurecountError if Flink refuses it."""
         return running(self.stage, self.submit(work, "aggregate"))
 
     def submit(self, work: Work, task: str, more: Mapping[str, object] = MappingProxyType({})) -> str:
-        """Submit the job of a task, ``aggregate``, ``deduplicate``, ``meter`` or ``live``, and return its id.
+        """Submit the job of a task, ``aggregate``, ``meter`` or ``live``, and return its id.
 
         ``more`` has what the task needs besides the work. Raises SurecountError with the end of the client's log.
         """

@@ -34,7 +34,7 @@ def submit(url: str, work: Work) -> str:
     t = TableEnvironment.create(
         EnvironmentSettings.new_instance().in_streaming_mode().with_configuration(configuration).build()
     )
-    tasks = {"aggregate": aggregate, "deduplicate": deduplicate, "meter": meter, "live": live}
+    tasks = {"aggregate": aggregate, "meter": meter, "live": live}
     *tables, insert = tasks[work["task"]](work)
     for table in tables:
         t.execute_sql(table)
@@ -54,7 +54,6 @@ def settings(url: str, work: Work) -> dict[str, str]:
         "pipeline.name": work["results"],
         "table.local-time-zone": "UTC",
         **({"pipeline.jars": ";".join(work["jars"])} if work["jars"] else {}),
-        **({"table.exec.state.ttl": "1 h"} if work["task"] == "deduplicate" else {}),
         **(AS_SURECOUNT if work["task"] in ("meter", "live") else {}),
         **(FOR_LIVE if work["task"] == "live" else {}),
         **({"table.exec.state.ttl": work["ids_kept"]} if work.get("ids_kept") else {}),
@@ -76,20 +75,6 @@ def aggregate(work: Work) -> list[str]:
             WITH ({sink(work)})""",
         # A single statement, so that the job has one source and one sink.
         "INSERT INTO results " + " UNION ALL ".join(select(work, time, i) for i in range(work["aggregates"])),
-    ]
-
-
-def deduplicate(work: Work) -> list[str]:
-    """Return the statements that copy ``usage`` records, each once, up to the present end of the topic."""
-    fields = """specversion STRING, id STRING, source STRING, type STRING, subject STRING, `time` STRING,
-        `data` ROW<`model` STRING, tokens BIGINT>"""
-    return [
-        f"""CREATE TEMPORARY TABLE events ({fields}, arrived AS PROCTIME())
-            WITH ({source(work)}, 'scan.bounded.mode' = 'latest-offset')""",
-        f"CREATE TEMPORARY TABLE clean ({fields}) WITH ({sink(work)})",
-        """INSERT INTO clean SELECT specversion, id, source, type, subject, `time`, `data` FROM (
-            SELECT *, ROW_NUMBER() OVER (PARTITION BY source, id ORDER BY arrived ASC) AS place FROM events
-        ) WHERE place = 1""",
     ]
 
 

@@ -1,1 +1,0 @@
-"""A Kafka consumer, orjson and a dict, in plain Python."""

@@ -1,1 +1,0 @@
-"""Bytewax, a Python dataflow engine written in Rust."""

@@ -1,1 +1,0 @@
-"""Flink's DataStream API in Java."""

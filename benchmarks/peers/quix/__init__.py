@@ -1,1 +1,0 @@
-"""Quix Streams, a Python library."""

@@ -1,1 +1,0 @@
-"""Spark Structured Streaming, used from Python."""
