@@ -12,7 +12,7 @@ from surecount.errors import SurecountError as SurecountError
 from surecount.pipelines import Pipeline as Pipeline
 from surecount.settings import *  # noqa: F403  # generated: a type for each table of a pipeline
 
-__version__ = "0.6.0"
+__version__ = "0.7.0"
 
 if TYPE_CHECKING:
     from surecount.answers.view.answers import Answer as Answer

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from surecount.cluster.local.layout import flink_home
 from surecount.cluster.local.prerequisites import find_java
 from tests.released.tools import java_17, released_venv
 
@@ -48,6 +49,7 @@ RELEASES = (
     Release("0.3.0", "dbc5c7a5"),
     Release("0.4.0", "3928fc48"),
     Release("0.5.0", "1eef47c4"),
+    Release("0.6.0", "184cc26b"),
 )
 FIRST = RELEASES[0]
 
@@ -103,6 +105,8 @@ class Checkout:
         done = self.root / "java" / "target" / ".fetched"
         if not done.exists():
             command = ["mvn", "--batch-mode", "--quiet", "-f", "java/pom.xml", "package", "-Dmaven.test.skip=true"]
+            if self.java is None:  # from 0.6.0 on, the jar is compiled against the Flink of the venv
+                command.append(f"-Dflink.home={flink_home()}")
             subprocess.run(command, cwd=self.root, env=os.environ | self.tools, check=True)
             done.touch()
 
@@ -139,4 +143,6 @@ def extracted(commit: str, folder: Path) -> Checkout:
         archive = subprocess.run(["git", "archive", commit], cwd=ROOT, capture_output=True, check=True).stdout
         root.mkdir(parents=True)
         subprocess.run(["tar", "-x", "-C", root], input=archive, check=True)
-    return Checkout(root, released_venv(), java_17())
+    if commit in {FIRST_FORMATS, *(release.commit for release in RELEASES[:5])}:
+        return Checkout(root, released_venv(), java_17())
+    return Checkout(root)

@@ -94,6 +94,16 @@ class Scenario:
         return self.release not in RELEASES[:4]
 
     @property
+    def has_verdict(self) -> bool:
+        """Whether the release stores a verdict with each period, and remembers ids for over a week by default."""
+        return self.release not in RELEASES[:5]
+
+    @property
+    def backfill_ms(self) -> int:
+        """An event time whose ids the jobs of the release have forgotten."""
+        return T0 - (10 if self.has_verdict else 1) * DAY
+
+    @property
     def parallelism(self) -> int:
         """That of the jobs which the release runs."""
         return 2 if self.has_running else 1
@@ -128,7 +138,7 @@ class Scenario:
     @property
     def backfill(self) -> list[Event]:
         """Rejected as beyond the horizon, and taken in by a recount."""
-        return [{**event(346), "ts": T0 - DAY}] if self.amends else []
+        return [{**event(346), "ts": self.backfill_ms}] if self.amends else []
 
     @property
     def again(self) -> list[Event]:
@@ -238,6 +248,6 @@ SCENARIOS = [
 """From the oldest to the newest."""
 
 
-def on_real_stacks(in_ci: list[Scenario]) -> list[Any]:
-    """All scenarios as parameters of a test. Only ``make soak`` runs those that are not ``in_ci``."""
-    return [pytest.param(scenario, marks=() if scenario in in_ci else pytest.mark.soak) for scenario in SCENARIOS]
+def on_real_stacks(chosen: list[Scenario]) -> list[Any]:
+    """All scenarios as parameters of a test. Only the soak runs those that are not ``chosen``."""
+    return [pytest.param(scenario, marks=() if scenario in chosen else pytest.mark.soak) for scenario in SCENARIOS]

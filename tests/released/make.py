@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import os
 import tempfile
 from pathlib import Path
 
@@ -10,8 +11,9 @@ from tests.released.checkout import FIRST, FIRST_FORMATS, RELEASES, extracted
 from tests.released.events import SCENARIOS, Scenario
 from tests.released.samples import run_and_keep
 from tests.released.scenario import Shop
+from tests.support.environment import LESS_CPU
 
-PARTS = ("first-formats", "rebuilt", "evidence", "samples")
+PARTS = ("first-formats", "rebuilt", "evidence", "billed", "samples")
 
 
 def main() -> None:
@@ -24,6 +26,7 @@ def main() -> None:
     target, parts = arguments.folder.resolve(), arguments.parts or PARTS
     if unknown := set(parts) - set(PARTS):
         parser.error(f"no such part: {', '.join(unknown)}")
+    os.environ.update(LESS_CPU)
     release = releases[arguments.version]
     (target / release.version).mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(prefix="surecount-") as name:
@@ -35,6 +38,8 @@ def main() -> None:
             checkout.script("rebuilt", target / release.version)
         if "evidence" in parts and Scenario(release).has_evidence:
             checkout.script("evidence", target / release.version)
+        if "billed" in parts and Scenario(release).has_verdict:
+            checkout.script("billed", target / release.version)
         if "samples" in parts:
             checkout.build_jars()
             for scenario in SCENARIOS:

@@ -23,7 +23,6 @@ from tests.released.events import (
     BAD,
     CLOSED,
     COPIES,
-    DAY,
     FILE,
     IN_FILE,
     LATE,
@@ -234,7 +233,7 @@ def _amend(shop: Shop) -> None:
     (shop.folder / "backfill.json").write_text(json.dumps([*map(scenario.as_sent, scenario.backfill)], indent=1))
     shop.version.run(shop.folder, "send", FILE, "backfill.json", "--id", "backfill")
     shop.wait_for("rejects", 2 * len(BAD) + len(scenario.backfill))
-    past = ("--from", time_of(T0 - DAY), "--to", time_of(T0 + MINUTE))
+    past = ("--from", time_of(scenario.backfill_ms), "--to", time_of(T0 + MINUTE))
     shop.ask("recount", FILE, *past, "--reason", "a backfill", "--yes")
     ids = [f"--id={event['id']}" for event in (*scenario.voided, *scenario.void_ahead)]
     shop.ask("void", FILE, *ids, "--accept", "not_found", "--wait", 0, "--reason", "tests", "--yes")

@@ -15,9 +15,12 @@ from surecount.feed.spool.events import Event
 target = Path(sys.argv[1])
 ledger = Ledger(Folder(target.as_uri()), "shop.aggregate")
 [first] = ledger.runs()
-ledger.note_lost(first, 0, {"results": 1})
+notes_losses = hasattr(ledger, "note_lost")  # since 0.6.0, a job writes aborted output again
+if notes_losses:
+    ledger.note_lost(first, 0, {"results": 1})
 ledger.settle()
-ledger.note_lost(first, 1, {"corrections": 2})
+if notes_losses:
+    ledger.note_lost(first, 1, {"corrections": 2})
 with ledger.recovering("file:///backups/shop"):
     ledger.moved(first, Moved(Path(first.stopped_with).name, (("shop.clean", 0, 7),)))
 second = replace(first, number=2, job_id=ledger.job_id(2), recovery_number=1, stopped_with=None, stopped_ms=None)

@@ -33,7 +33,7 @@ Inherit = Callable[..., Heir]
 
 @pytest.fixture(params=RELEASES[4:], ids=str)
 def inherit(request: pytest.FixtureRequest, simulate: Callable[[str], Simulated], tmp_path: Path) -> Inherit:
-    """Continue the meter of a sample, by its name. ``line`` is added to its ``[source]``."""
+    """Continue the meter of a sample, by its name. ``line`` is added to its ``[source]``, unless it is there."""
 
     def heir_of(name: str, line: str = "") -> Heir:
         sample = request.param.folder / f"{name}.zip"
@@ -48,7 +48,7 @@ def inherit(request: pytest.FixtureRequest, simulate: Callable[[str], Simulated]
 
 
 def with_line(toml: str, line: str) -> str:
-    return toml.replace("[source]\n", f"[source]\n{line}\n")
+    return toml if line in toml else toml.replace("[source]\n", f"[source]\n{line}\n")
 
 
 def savepoints_of(owner: Heir) -> Folder:
@@ -62,7 +62,8 @@ def store_of(owner: Heir) -> Path:
 def test_the_ledger_of_an_application_links_its_runs(inherit: Inherit) -> None:
     owner = inherit("application")
     files = sorted(owner.run.stack.savepoints_dir.glob(f"{LEDGER}/shop.aggregate/*-run-*.json"))
-    assert [json.loads(file.read_text())["version"] for file in files] == [3, 1, 3]
+    versions = {"0.5.0": [3, 1, 3], "0.6.0": [3, 3, 3]}[owner.release]
+    assert [json.loads(file.read_text())["version"] for file in files] == versions
 
     without_ledger, restored, same_id = Ledger(savepoints_of(owner), "shop.aggregate").runs()
     assert without_ledger.adopted == restored.snapshot is not None
@@ -153,7 +154,7 @@ def test_notes_tell_that_a_topic_was_compacted(inherit: Inherit) -> None:
 def test_the_journal_and_the_ledger_know_the_code_of_a_transform(inherit: Inherit) -> None:
     owner = inherit("transformed", INGEST)
     [close] = [json.loads(record.value()) for record in owner.world.kafka.records("shop.journal")]
-    assert close["version"] == 3
+    assert close["version"] == {"0.5.0": 3, "0.6.0": 4}[owner.release]
     assert close["rules"]["monthly"]["code"]
     [run] = Ledger(savepoints_of(owner), "shop.aggregate").runs()
     assert [*run.code.files] == ["doubling.py"]  # the sample has only the digests, and no archive of the code
@@ -176,6 +177,7 @@ def test_the_raw_ids_behind_an_ingest_job_are_read_from_their_file(
     assert block.ids.tolist() == id_digests(["e0", "e1", "e2"])["id"].tolist()
 
 
+@pytest.mark.parametrize("inherit", [RELEASES[4]], ids=str, indirect=True)
 def test_the_file_of_a_meter_with_an_ingest_job_needs_one_more_line(inherit: Inherit) -> None:
     owner = inherit("transformed")
     for command in ("audit", "periods list", "start"):

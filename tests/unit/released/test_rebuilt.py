@@ -85,14 +85,14 @@ def test_the_journal_the_statement_and_its_restated_rows_are_read(owner):
     first_of = {entry["kind"]: entry for entry in reversed(written)}
     void, close, rebuild = first_of["void"], first_of["close"], first_of["rebuild"]
     assert close["parts"]["sections"] and rebuild["restated"] and void["ids" if owner.ids else "fingerprints"]
-    versions = {"0.4.0": [1 if owner.ids else 2, 2, 2], "0.5.0": [3, 3, 3]}[owner.release]
+    versions = {"0.4.0": [1 if owner.ids else 2, 2, 2], "0.5.0": [3, 3, 3], "0.6.0": [3, 4, 3]}[owner.release]
     assert [entry["version"] for entry in (void, close, rebuild)] == versions
     assert owner.kinds() == [entry["kind"] for entry in written]
 
     statement = (owner.world.folder / "jan.jsonl").read_bytes()
     (owner.world.folder / "jan.jsonl").unlink()
     assert owner.statement() == statement
-    assert json.loads(statement.splitlines()[0])["version"] == (3 if owner.ids else 1)
+    assert json.loads(statement.splitlines()[0])["version"] == {"0.6.0": 4}.get(owner.release, 3 if owner.ids else 1)
     [row] = owner.ask("query", "monthly", "--period", "jan", "--key", "customer=ada")["rows"]
     assert row["sum"]["amount"] == 3
     assert later_amounts(owner) == [("rebuild", 50)]
@@ -100,7 +100,7 @@ def test_the_journal_the_statement_and_its_restated_rows_are_read(owner):
 
 def test_the_view_the_ledger_and_the_audits_of_the_second_generation_continue(owner):
     with closing(sqlite3.connect(owner.world.folder / "shop.db")) as database:
-        assert database.execute("SELECT version FROM _view").fetchall() == [(6,)]
+        assert database.execute("SELECT version FROM _view").fetchall() == [({"0.6.0": 7}.get(owner.release, 6),)]
     assert owner.ask("query", "monthly")["as_of"]["generation"] == 2
     assert [row["sum"]["amount"] for row in owner.rows()] == [53]
 

@@ -1,6 +1,6 @@
 """What each release has stored opens whole, and what a later release might store is refused.
 
-Jobs continue from the kept snapshots in tests/real/released/test_released_samples.py.
+Jobs continue from the kept snapshots in tests/stories/test_stored_data.py.
 """
 
 from __future__ import annotations
@@ -57,13 +57,28 @@ from surecount.model.config.stored import config_of
 from surecount.operate.lifecycle import backup, backup_journal
 from surecount.operate.lifecycle.offset_translation import digest
 from tests.released.checkout import RELEASES, Release
-from tests.released.events import BAD, BEFORE, CLOSED, COPIES, FILE, IN_FILE, OPEN, SCENARIOS, WAITING, Scenario
+from tests.released.events import (
+    BAD,
+    BEFORE,
+    CLOSED,
+    COPIES,
+    DAY,
+    FILE,
+    IN_FILE,
+    MINUTE,
+    OPEN,
+    SCENARIOS,
+    WAITING,
+    Scenario,
+)
 from tests.released.samples import kept_topic
 from tests.released.scenario import PERIOD, WITHOUT_CLUSTER
 from tests.released.scripts import id_log
 from tests.support import measures_model
 from tests.support.filled_view import fill
 from tests.support.terminal import invoke
+
+HOUR = 60 * MINUTE
 
 
 def only(condition: Callable[[Scenario], bool]) -> pytest.MarkDecorator:
@@ -111,7 +126,8 @@ def test_every_kind_of_ledger_entry_is_read(scenario: Scenario, pipeline: Pipeli
         file.name.removeprefix("000001-").removeprefix("000002-") for file in (scenario.folder / LEDGER).glob("*/*")
     }
     kinds = {name.partition("-")[0].removesuffix(".json") for name in names}
-    assert kinds == {"ledger", "run", "stopped", "refused", "lost", "settled", "moved", "recovery", "recovered"}
+    of_losses = set() if scenario.has_verdict else {"lost"}
+    assert kinds == {"ledger", "run", "stopped", "refused", "settled", "moved", "recovery", "recovered", *of_losses}
     ledger = Ledger(Folder(scenario.folder.as_uri()), "shop.aggregate")
     first, second = ledger.runs()
     # The last 8 digits of a new id show that a ledger has made it.
@@ -119,13 +135,16 @@ def test_every_kind_of_ledger_entry_is_read(scenario: Scenario, pipeline: Pipeli
     assert (Path(first.stopped_with).name, first.moved.offsets) == (first.moved.savepoint, (("shop.clean", 0, 7),))
     assert first.placement == ("even" if scenario.has_subtotals else "hashed")
     assert (second.refused, second.recovery_number) == ("no slots", 1)
-    assert [(lost.restarts, lost.commits) for lost in ledger.lost()] == [(1, {"corrections": 2})]
+    assert [(lost.restarts, lost.commits) for lost in ledger.lost()] == [(1, {"corrections": 2})] * len(of_losses)
     # The run keeps the defaults of its release. Apart from these, the same file does not look changed.
     was = first.pipeline()
     assert hash_of(config_of(was)) == first.config_hash
-    assert (was.source.horizon, was.source.remember, was.source.max_ahead) == (3_600_000, None, 60_000)
+    defaults = {"horizon": HOUR, "remember": None, "max_ahead": MINUTE}
+    if scenario.has_verdict:
+        defaults = {"horizon": DAY, "remember": 7 * DAY + 2 * MINUTE, "max_ahead": HOUR}
+    assert {name: getattr(was.source, name) for name in defaults} == defaults
     assert was.is_inline == scenario.is_inline
-    as_then = pipeline.source.with_defaults(horizon=3_600_000, remember=None, max_ahead=60_000)
+    as_then = pipeline.source.with_defaults(**defaults)
     assert config_of(pipeline.model_copy(update={"source": as_then})) == config_of(was)
 
 
@@ -211,10 +230,11 @@ def test_positions_in_kafka_are_read(scenario: Scenario) -> None:
 
 
 @amending
-def test_positions_of_version_2_are_read(scenario: Scenario) -> None:
+def test_positions_of_later_versions_are_read(scenario: Scenario) -> None:
     _, byte, metadata = position(scenario.folder, "surecount.shop.send.backfill")
     send = Position.parse(byte, metadata)
-    assert json.loads(metadata)["version"] == 2 and send.converted_from and send.line == len(scenario.backfill)
+    assert json.loads(metadata)["version"] == (3 if scenario.has_verdict else 2)
+    assert send.converted_from and send.line == len(scenario.backfill)
 
     report = Report.of_partition(("shop.results", 0), 0, (scenario.folder / "report.json").read_text())
     assert scenario.kept("report.json")["version"] == 2 and (report.missing, report.began_late) == (3, True)
@@ -261,7 +281,7 @@ def test_the_statement_is_verified(scenario: Scenario, tmp_path: Path) -> None:
     close = entries.decode(kept_topic(scenario, "shop.journal")[0][-1]["value"], "")
     statement = b"".join(gzip.decompress(row["value"]) for row in kept_topic(scenario, "shop.periods")[0])
     (tmp_path / "statement.jsonl").write_bytes(statement)
-    version = {"0.2.0": 1, "0.3.0": 2, "0.4.0": 3, "0.5.0": 3}[scenario.release.version]
+    version = {"0.2.0": 1, "0.3.0": 2, "0.4.0": 3, "0.5.0": 3, "0.6.0": 4}[scenario.release.version]
     assert json.loads(statement.splitlines()[0])["version"] == version
     assert PERIOD in invoke("periods", "verify", str(tmp_path / "statement.jsonl"), "--digest", close.digest)
     assert {totals["count"] for totals in close.totals.values()} == {len(scenario.counted(CLOSED))}
@@ -384,7 +404,7 @@ def test_newer_ids_and_digests_are_refused(suffix: str, copy: Path) -> None:
 def test_the_id_log_knows_sealed_recent_remembered_and_void_ids(release: Release) -> None:
     with zipfile.ZipFile(release.folder / "id_log.zip") as archive:
         bucket = id_log.Bucket({name: archive.read(name) for name in archive.namelist()})
-    assert json.loads(bucket["manifest"])["v"] == {"0.3.0": 4, "0.4.0": 5, "0.5.0": 5}[release.version]
+    assert json.loads(bucket["manifest"])["v"] == {"0.3.0": 4, "0.4.0": 5, "0.5.0": 5, "0.6.0": 5}[release.version]
     log = id_log.log_of(bucket)
     for numbers, time_ms in ((id_log.SEALED, id_log.NOW), (id_log.RECENT, id_log.NOW), (id_log.OLD, id_log.OLD_TIME)):
         same, other = id_log.admit(log, numbers, time_ms), id_log.admit(log, numbers, time_ms, digest=2)
