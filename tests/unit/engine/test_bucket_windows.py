@@ -8,14 +8,14 @@ from fractions import Fraction
 from typing import Any
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from surecount.engine.state.store import UnknownVersionError
 from surecount.engine.windowing.aggregate_changes import AggregateChanges
 from surecount.engine.windowing.bucket_windows import BucketWindows
 from surecount.model.spec import Aggregate, EventTime, Field, Spec
-from tests.support.examples import examples
+from tests.support.examples import examples, full_suite_only
 from tests.support.measures_model import milliseconds
 from tests.support.window_logs import MemoryStore, ReleasedOperator, WindowsOperator, shrink_pages
 
@@ -69,11 +69,34 @@ RECORD = st.fixed_dictionaries(
 STEP = st.lists(RECORD, max_size=8) | st.integers(0, 120)
 
 
+def record(ts, k="a"):
+    return {"ts": ts, "k": k, "n": 1, "i": 1, "d": 1, "f": 0.5}
+
+
+WINDOW_MS = {aggregate.name: aggregate.window_ms for aggregate in SPEC.aggregates}
+AT_THE_END = [record(9), record(10)]
+"""The last millisecond of a window, and the first of the next."""
+
+
+def has_closed(name, watermark):
+    """A window closes when the watermark reaches its last millisecond."""
+    aggregate, _, start = name
+    return start + WINDOW_MS[aggregate] - 1 <= watermark
+
+
+def add(totals, name, numbers):
+    totals[name] = [a + b for a, b in zip(totals.get(name, [0] * len(numbers)), numbers, strict=True)]
+
+
 @settings(max_examples=examples(100), deadline=None)
 @given(st.lists(STEP | st.sampled_from(["restart", "lose timers"]), max_size=12))
+# Drawn steps seldom meet a window's end.
+@example([AT_THE_END, 8, AT_THE_END, 9, AT_THE_END, 10, AT_THE_END])
+@example([9, [record(9)], "restart", AT_THE_END, 19])
 def test_results_and_corrections_agree_with_a_plain_model_and_no_window_closes_twice(steps: list[Any]) -> None:
-    operator, records = WindowsOperator(SPEC), []
-    for step in steps:
+    operator, highest_watermark = WindowsOperator(SPEC), -1
+    on_time, late = {}, {}
+    for step in [*steps, 1_000]:
         if step == "restart":
             operator.restart()
         elif step == "lose timers":
@@ -81,16 +104,17 @@ def test_results_and_corrections_agree_with_a_plain_model_and_no_window_closes_t
         elif isinstance(step, int):
             operator.advance(step)
         else:
-            records += step
             operator.send(step)
-    operator.advance(1000)
-    assert totals(operator.outputs) == model(records)
+            for name, numbers in model(step).items():
+                add(late if has_closed(name, highest_watermark) else on_time, name, numbers)
+        highest_watermark = max(highest_watermark, operator.watermark)
+
+        assert totals(output for output in operator.outputs if "late_by_ms" in output) == late
+        if isinstance(step, int):
+            closed = {name: numbers for name, numbers in on_time.items() if has_closed(name, highest_watermark)}
+            assert totals(results(operator)) == closed
     assert len(totals(results(operator))) == len(results(operator))
     assert operator.segments() == []
-
-
-def record(ts, k="a"):
-    return {"ts": ts, "k": k, "n": 1, "i": 1, "d": 1, "f": 0.5}
 
 
 def test_a_window_that_closed_stays_closed_when_the_watermark_is_forgotten() -> None:
@@ -110,6 +134,7 @@ def test_late_by_is_how_far_the_watermark_was_past_the_window() -> None:
     assert [output["late_by_ms"] for output in operator.outputs] == [5, 5]
 
 
+@full_suite_only
 def test_state_stays_proportional_to_its_keys(monkeypatch: pytest.MonkeyPatch) -> None:
     shrink_pages(monkeypatch, full=16_000)
     operator, batch, sizes = WindowsOperator(SPEC), [record(5, f"key-{i}") for i in range(50)], []
@@ -131,6 +156,7 @@ def test_sums_beyond_64_bits_survive_merging() -> None:
     assert found["by_kn", ("a", 1), 0][1] == 15 * Fraction(1e308)
 
 
+@full_suite_only
 def test_chunks_of_any_size_give_the_same_totals() -> None:
     records = [record(i % 40, f"k{i % 7}") for i in range(100)]
     for size in (1, 7, 100):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from surecount.answers.view.batch import Batch
 from surecount.answers.view.database import Database, RefusedDataError, UnavailableError
 from surecount.answers.view.positions import Position
 from surecount.answers.view.records import Missing, Shape
@@ -47,7 +48,18 @@ def test_old_windows_stay_deleted(store: Store) -> None:
     assert [row["count"] for row in rows(store)] == [2, 1]
 
 
-@full_suite_only
+@pytest.mark.parametrize("batches", ["RC", "R C", "C R", "CR"], ids=lambda batches: batches.replace(" ", ", then "))
+def test_a_correction_does_not_clear_the_mark_partial(store, batches):
+    """The result R is partial. The correction C adds a record, and the window still lacks others."""
+    outputs = {"R": (RESULTS, record(partial=True)), "C": (CORRECTIONS, record(late=True))}
+    for letters in batches.split():
+        batch = Batch()
+        for partition, value in map(outputs.get, letters):
+            batch.add(partition, range(1), [value])
+        store.write(batch, store.positions(), ends(batch))
+    assert [(row["count"], row["partial"]) for row in rows(store)] == [(2, True)]
+
+
 @needs_postgres
 def test_a_silent_server_is_left_and_its_locks_end(postgres: Postgres, monkeypatch: pytest.MonkeyPatch) -> None:
     """The connection stays open on both sides, but nothing passes any more. Then another one has to write."""
@@ -84,6 +96,7 @@ def test_names_that_databases_reserve(store: Store, aggregate: str) -> None:
     assert [row["window_start"][14:16] for row in rows(store, Shape(aggregate, (("rowid", int),)))] == ["01"]
 
 
+@full_suite_only
 def test_fields_that_fit_no_table_do_not_count_as_an_outage(store: Store) -> None:
     batch = batch_of(*(record(**{part: {name: 1}}) for part in ("key", "sum") for name in ("", "\0", "\ud800")))
     store.write(batch, {}, ends(batch))
