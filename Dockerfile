@@ -20,7 +20,7 @@ FROM ${MAVEN_IMAGE} AS jars
 WORKDIR /opt/surecount
 COPY java java
 COPY surecount/_util/private_parts.txt surecount/_util/
-# `make test-all` runs the tests of the jar. A JRE lacks jcmd, which writes the class archives.
+# CI runs the tests of the jar. A JRE lacks jcmd, which writes the class archives.
 COPY --from=packages /opt/surecount/.venv/lib lib
 RUN mvn --batch-mode --quiet --file java/pom.xml -Dmaven.test.skip=true package \
         -Dflink.home="$(echo "$PWD"/lib/python*/site-packages/pyflink)" \

@@ -9,18 +9,19 @@ unexport PYTHONDONTWRITEBYTECODE
 # The parts of the set-up. Each command makes only those that it needs, two at a time.
 PACKAGES := $(VENV)/.runtime
 TOOLS := $(VENV)/.installed
+COMPILED := $(VENV)/.compiled
 JARS := java/target/.fetched
 ARCHIVES := java/target/archives/.made
 PREPARE := $(MAKE) --silent --no-print-directory --jobs=2 CHECK_MACHINE="$(PYTHON) deploy/wheel/jars.py"
 INSTALL := $(BIN)/python deploy/install.py
 
-.PHONY: help setup docs dist demo bench chaos histories invoices interleavings test test-core test-planted test-all test-long test-fast test-containers soak lint lock images clean
+.PHONY: help setup docs dist demo bench test test-release test-containers lint lock images clean
 
 help: ## this list
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 12
 
 setup: ## .venv with surecount and the tools for developing, the jars, and class archives for quicker starts
-	@+$(PREPARE) $(TOOLS) $(ARCHIVES)
+	@+$(PREPARE) $(TOOLS) $(ARCHIVES) $(COMPILED)
 
 docs: $(TOOLS) $(VENV)-docs/.installed ## the docs site, in build/site, and its pages that follow from the code
 	@$(BIN)/python -m docs.generate
@@ -36,52 +37,24 @@ demo: ## a real cluster, a kill in the middle, books that balance
 bench: setup ## measurements on a separate cluster: make bench ARGS="latency"
 	@$(BIN)/python -m benchmarks $(ARGS)
 
-chaos: setup ## breaks things on purpose for 10 minutes, and judges every record: make chaos ARGS="--seed 7"
-	@$(BIN)/surecount chaos examples/pathways.toml --minutes 10 $(ARGS)
-
-histories: setup ## simulated years with kills, against a plain model: make histories ARGS="1-1000"
-	@$(BIN)/python -m tests.simulation.histories $(ARGS)
-
-invoices: setup ## bill a simulated meter through changes and losses: make invoices ARGS="seeds 1-300"
-	@$(BIN)/python -m tests.simulation.invoices $(or $(ARGS),ci --processes 0)
-
-interleavings: setup ## two operators at once, whose commands are killed: make interleavings ARGS="--seed 1 --runs 100"
-	@$(BIN)/python -m tests.support.interleavings $(ARGS)
-
-test: ## unit tests with few examples, and one story on a real stack; ARGS="PATH …" goes to pytest
-	@+$(PREPARE) $(TOOLS) $(JARS)
+# Some tests wait, so there is one worker more than there are cores.
+test: setup ## the first story, unit tests with few examples, and the bills; ARGS="PATH …" goes to a plain pytest
 ifeq ($(ARGS),)
-	@$(BIN)/python -m tests.suite --quick
+	@SURECOUNT_FAST_TESTS=1 $(BIN)/python -m pytest -q -r fE --disable-warnings -n $$(($$(nproc) + 1)) --dist worksteal \
+		tests/stories/test_exactly_once.py tests/unit tests/behaviour/test_bill*.py tests/behaviour/test_periods.py
 else
 	@$(BIN)/python -m pytest $(ARGS)
 endif
 
-test-core: test ## make test, then the groups that take no turns; fails if a command has no real run in them
-	@$(MAKE) --no-print-directory test-all ARGS=--core
+# What has passed is noted for this commit, its changed and new files, and the seed.
+CODE = $(shell { git rev-parse HEAD; git diff HEAD; git ls-files --others --exclude-standard | git hash-object --stdin-paths; \
+	echo "$$SURECOUNT_SEED"; } | git hash-object --stdin)
 
-test-planted: setup ## plant faults that only a real stack shows, and see the core catch each; ARGS="NAME …"
-	@$(BIN)/python -m tests.suite.planted $(ARGS)
-
-test-all: setup ## all groups of tests, or some: make test-all ARGS="life broker"; ARGS=--list names them
-	@$(BIN)/python -m tests.suite $(ARGS)
-
-test-long: setup ## of those, only the tests that take minutes each: failover, two operators, pathways, tutorials
-	@$(BIN)/python -m pytest tests/real -m long -n 2 --dist loadfile --no-loadscope-reorder --durations 25 $(ARGS)
-
-soak: export SURECOUNT_SEED := $(or $(SURECOUNT_SEED),$(shell date +%s))
-soak: setup ## new seeds, hundreds of kills of spools, views and their servers, and network faults; before a release
-	@echo "SURECOUNT_SEED=$$SURECOUNT_SEED repeats this run"
-	@$(BIN)/python -m pytest tests/real tests/hosts tests/containers -m soak $(ARGS)
-	$(if $(ARGS),,@$(BIN)/python -m pytest tests/unit tests/real/no_server -q -n auto --hypothesis-seed $$SURECOUNT_SEED)
-	$(if $(ARGS),,@$(BIN)/python -m tests.simulation.histories $$SURECOUNT_SEED-$$((SURECOUNT_SEED + 299)))
-	$(if $(ARGS),,@$(BIN)/python -m tests.simulation.invoices pairs --processes 0)
-	$(if $(ARGS),,@$(BIN)/python -m tests.simulation.invoices team 1-300 --processes 0)
+test-release: setup ## what CI leaves out; it resumes where it was stopped. ARGS="PATH …" runs a part, ARGS="-m soak" the soak
+	@$(BIN)/python -m pytest -m "release and not soak" --resume .cache/passed/$(CODE) $(ARGS)
 
 test-containers: $(TOOLS) ## build the image and run docker-compose.yml, with Docker or else Podman; part of the soak
 	@$(BIN)/python -m pytest tests/containers -m soak -v -x --durations 0 $(ARGS)
-
-test-fast: $(TOOLS) ## all unit tests that start no server, with few examples
-	@SURECOUNT_FAST_TESTS=1 $(BIN)/python -m pytest tests/unit tests/behaviour -q -n auto --dist worksteal -r fE $(ARGS)
 
 lint: $(TOOLS) ## ruff, mypy, and which folder may import which
 	@$(BIN)/ruff format --check .
@@ -128,13 +101,18 @@ $(TOOLS): requirements-dev.lock $(PACKAGES)
 	@$(INSTALL) --no-deps --require-hashes -r requirements-dev.lock
 	@touch $@
 
+# Otherwise each worker of the first `make test` would compile all modules. That run reports what cannot be imported.
+$(COMPILED): $(TOOLS)
+	@$(BIN)/python -m pytest --collect-only -q >/dev/null 2>&1 || true
+	@touch $@
+
 $(VENV)-docs/.installed: docs/requirements.lock
 	@echo "installing the locked packages of the docs site into $(VENV)-docs …"
 	@$(PYTHON) -m venv --clear $(VENV)-docs
 	@$(VENV)-docs/bin/python deploy/install.py --no-deps --require-hashes -r docs/requirements.lock
 	@touch $@
 
-# The tests are compiled, since the unit tests use their classes. `make test-all ARGS=no_server` runs them.
+# The tests are compiled, since the unit tests use their classes. tests/stories/test_java.py runs them.
 $(JARS): java/pom.xml $(shell find java/src -name '*.java') surecount/_util/private_parts.txt | $(PACKAGES)
 	@$(PYTHON) deploy/wheel/jars.py
 	@echo "fetching Kafka and the connector with Maven, and building our own jar …"

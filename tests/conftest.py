@@ -23,28 +23,46 @@ from surecount.cluster.local.stack import Stack
 from surecount.feed.generator.generate import Options
 from surecount.model import config
 from surecount.model.config import Pipeline
+from tests.support import tally
 from tests.support.environment import LESS_CPU, switch_threads_less
-from tests.support.examples import examples
+from tests.support.examples import HAS_SEED, IS_FAST, beyond, cases_in_ci, examples, few_cases
+from tests.support.job_starts import job_starts  # noqa: F401  # a fixture of each test
 from tests.support.pipelines import FAILED, Load, Running, keep_forever, running_stack
+from tests.support.resuming import Resuming
 
 # No deadline for single examples: their time depends on how busy the machine is.
-# Only a run with a seed of its own, such as the soak, draws new examples.
-_IS_FIXED = "SURECOUNT_SEED" not in os.environ
-settings.register_profile("surecount", deadline=None, max_examples=examples(100), derandomize=_IS_FIXED)
+# Only a run with a seed of its own draws new examples.
+settings.register_profile("surecount", deadline=None, max_examples=examples(100), derandomize=not HAS_SEED)
 settings.load_profile("surecount")
 
 
-def pytest_configure() -> None:
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--resume", type=Path, metavar="FILE", help="leave out what has passed in a run with this file")
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    if file := config.getoption("--resume"):
+        config.pluginmanager.register(Resuming(file))
     # SIGTERM ends pytest like Ctrl-C, so that fixtures stop the processes that they started.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     os.environ.update({name: value for name, value in LESS_CPU.items() if name not in os.environ})
     switch_threads_less()
 
 
-def pytest_collection_modifyitems(items: list[pytest.Function]) -> None:
-    """Run the files that use the shared stack last. It takes CPU time from its start on, also while it is idle."""
+@pytest.hookimpl(wrapper=True)
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Function]) -> Iterator[None]:
+    for item in beyond(cases_in_ci, items):
+        item.add_marker("release")
+    yield  # the markers choose
+    if IS_FAST:
+        left_out = beyond(few_cases, items)
+        items[:] = [item for item in items if item not in left_out]
+    # The shared stack takes CPU time from its start on, also while it is idle. So its files run last.
     sharing = {item.path for item in items if "stack" in item.fixturenames and not hasattr(item.module, "stack")}
     items.sort(key=lambda item: item.path in sharing)
+    # With xdist, the longest tests begin first, so that no core waits for them at the end.
+    if hasattr(config, "workerinput"):
+        items.sort(key=lambda item: item.path.parent.name != "stories")
 
 
 @pytest.hookimpl(hookwrapper=True)
@@ -60,7 +78,11 @@ def pytest_collection() -> Iterator[None]:
 @pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_makereport(item: pytest.Item) -> Iterator[None]:
     outcome: Any = yield
-    if outcome.get_result().failed:
+    report = outcome.get_result()
+    # What `make test` skips, CI runs afterwards. Any other skip would pass for a test that has run.
+    if report.skipped and tally.folder() and not IS_FAST:
+        report.outcome, report.longrepr = "failed", f"CI allows no skip, so mark this test `release`: {report.longrepr}"
+    if report.failed:
         item.session.stash[FAILED] = True
 
 

@@ -8,7 +8,7 @@ from surecount.engine.dedup.id_log import PagedIdLog
 from tests.behaviour.test_bills import KEPT
 from tests.simulation.kafka.consumer import SimulatedConsumer
 from tests.simulation.meter import Meter
-from tests.support.examples import full_suite_only
+from tests.support.examples import cases_in_ci, full_suite_only
 
 pytestmark = full_suite_only
 
@@ -32,6 +32,7 @@ def close(meter, month):
     return meter.ask("close", *between, "--name", f"m{month}")
 
 
+@cases_in_ci(1)
 def test_an_old_void_does_not_make_close_read_all_since(meter, monkeypatch):
     read, fetch = Counter(), SimulatedConsumer._fetch
 

@@ -27,7 +27,7 @@ from tests.behaviour.test_subtotals import REASON, follow_until, make, numbers, 
 from tests.simulation.flink.operators import JobFailureError
 from tests.simulation.histories.rules import DAY
 from tests.simulation.meter import JANUARY
-from tests.support.examples import full_suite_only
+from tests.support.examples import cases_in_ci, full_suite_only
 
 pytestmark = full_suite_only
 
@@ -265,6 +265,7 @@ def test_a_planted_fault_is_found_both_ways(meter, monkeypatch, plant):
     assert not [*store_of(meter).glob("days/*"), *store_of(meter).glob("sorted-ids/*")]
 
 
+@cases_in_ci(1)
 @pytest.mark.parametrize(("copy", "said"), [({"amount": 70, "at": "2025-01-01"}, "differ"), ({"amount": 2}, "twice")])
 @pytest.mark.parametrize("where", [(), ON_FLINK], ids=["here", "on Flink"])
 def test_close_refuses_a_copy_that_differs_or_counts_twice(meter, copy, said, where):
@@ -274,6 +275,7 @@ def test_close_refuses_a_copy_that_differs_or_counts_twice(meter, copy, said, wh
     assert said in meter.refusal("close", *JANUARY, "--name", "jan", "--accept", "open_rejects", *where)
 
 
+@cases_in_ci(1)
 @pytest.mark.parametrize("is_followed", [True, False])
 @pytest.mark.usefixtures("has_large_days")
 def test_close_refuses_an_id_that_has_counted_in_the_month_before(meter, monkeypatch, is_followed):
@@ -297,6 +299,7 @@ def test_close_refuses_an_id_whose_first_record_only_subtotals_still_have(meter,
     assert "twice" in meter.refusal("close", *FEBRUARY, "--name", "feb", *how)
 
 
+@cases_in_ci(1)
 @pytest.mark.parametrize("has_void", [False, True])
 def test_a_followed_close_adds_up_days(meter, monkeypatch, has_void):
     follow_until(meter, "2025-01-20", "2025-02-03")
@@ -318,6 +321,7 @@ def test_a_followed_close_adds_up_days(meter, monkeypatch, has_void):
     assert (closed["audit"]["unproven"], closed["audit"]["copies"]["dropped"]) == ([], 1 - has_void)
 
 
+@cases_in_ci(1)
 @pytest.mark.parametrize("is_wrong", [False, True])
 def test_the_proof_of_a_void_takes_the_other_days_merged(meter, monkeypatch, is_wrong):
     meter.live_until("2025-01-20")
@@ -378,6 +382,7 @@ def test_days_are_judged_again_by_new_rules(meter):
     assert len({*store_of(meter).glob("days/*.ids")} - before) >= len(before)
 
 
+@cases_in_ci(1)
 @pytest.mark.parametrize("loss", ["damaged", "exchanged", "subtotals"])
 def test_a_lost_result_is_made_again(meter, loss):
     expected = numbers(meter.ask("audit"))

@@ -14,9 +14,7 @@ from tests.simulation.flink.sources import Source
 from tests.simulation.histories.rules import HOUR, ms_of
 from tests.simulation.meter import JANUARY
 from tests.simulation.owner import FEBRUARY, INGEST, INLINE, NO_IDS, REBUILD, Owner
-from tests.support.examples import full_suite_only
-
-pytestmark = full_suite_only
+from tests.support.examples import few_cases, full_suite_only
 
 REASON = ("--reason", "a test", "--yes")
 CLOSE_FEBRUARY = ("close", *FEBRUARY, "--name", "feb")
@@ -53,6 +51,7 @@ def lose_end(owner, topic, records=1):
             log.truncate(lost[0].offset())
 
 
+@few_cases(1)
 @pytest.mark.parametrize("loss", ["no loss", "subtotals lost", "subtotals damaged"])
 @pytest.mark.parametrize("ids", [INLINE, INGEST], ids=["inline", "ingest"])
 def test_an_event_of_an_earlier_period_that_is_sent_again_is_refused_until_a_recount(simulate, ids, loss):
@@ -86,6 +85,7 @@ def test_subtotals_know_the_first_record_after_kafka_has_deleted_it(simulate):
     assert owner.ask("query", "monthly", "--period", "jan", "--adjustments")["rows"] == []
 
 
+@few_cases(1)
 @pytest.mark.parametrize("ids", [INLINE, INGEST], ids=["inline", "ingest"])
 def test_a_statement_says_how_far_back_ids_were_sought(simulate, ids, monkeypatch):
     owner = with_a_billed_event(simulate, ids)
@@ -133,6 +133,7 @@ def test_timestamps_tell_of_offsets_that_were_written_again_without_subtotals(si
     assert "shop.in-0 has lost its end" in owner.refusal("recount", *JANUARY, *REASON)
 
 
+@few_cases(1)
 @pytest.mark.parametrize("is_behind", [True, False])
 @pytest.mark.parametrize("ids", [INLINE, INGEST, NO_IDS], ids=["inline", "ingest", "no ids"])
 def test_later_records_do_not_hide_that_a_mirror_was_behind(simulate, ids, is_behind):
@@ -154,6 +155,7 @@ def test_later_records_do_not_hide_that_a_mirror_was_behind(simulate, ids, is_be
     assert (done.code, "--accept records_gone" in " ".join(done.err.split())) == (is_behind, is_behind), done.err
 
 
+@few_cases(1)
 @pytest.mark.parametrize("is_behind", [True, False])
 def test_a_later_copy_that_the_rebuild_reads_first_is_no_sign_of_a_short_mirror(simulate, is_behind, monkeypatch):
     owner = Owner(lambda toml: simulate(toml, 2), INLINE, has_past=False)
@@ -183,6 +185,7 @@ def test_a_later_copy_that_the_rebuild_reads_first_is_no_sign_of_a_short_mirror(
     assert (done.code, "--accept records_gone" in " ".join(done.err.split())) == (is_behind, is_behind), done.err
 
 
+@full_suite_only
 def test_a_rebuild_goes_on_without_lost_statements_and_says_so(simulate):
     owner = Owner(simulate)
     owner.world.kafka.delete_topic("shop.periods")
@@ -195,6 +198,7 @@ def test_a_rebuild_goes_on_without_lost_statements_and_says_so(simulate):
     owner.command("audit")
 
 
+@full_suite_only
 def test_code_that_moves_an_event_out_of_a_closed_period_needs_its_recount(simulate, monkeypatch):
     monkeypatch.delitem(sys.modules, "shift", raising=False)
 

@@ -10,6 +10,7 @@ from surecount.cli.run import left_out
 from surecount.cluster.kafka import topics
 from tests.simulation.histories.rules import ms_of
 from tests.simulation.meter import FORGETS, JANUARY, Meter
+from tests.support.examples import few_cases, full_suite_only
 
 KEPT = '[topics]\nretention = "400 d"\n'
 CLOSE = ("close", *JANUARY, "--name", "jan")
@@ -49,6 +50,7 @@ def test_events_that_were_too_old_are_refused_until_a_recount_has_them(simulate)
     assert not meter.ask("query", "monthly", "--period", "jan", "--adjustments", expect=1)["complete"]
 
 
+@few_cases(1)
 @pytest.mark.parametrize(
     ("old", "new", "code", "aggregate", "right"),
     [("[view]", ADDED, "partial", "added", 101), ('["live"]', '["live", "eu"]', "mixed_rules", "monthly", 111)],
@@ -70,6 +72,7 @@ def test_a_change_in_the_middle_of_a_month_needs_a_recount(simulate, old, new, c
     assert (amount(closed, aggregate), closed["accepted"], closed["audit"]["unproven"]) == (right, [], [])
 
 
+@few_cases(1)
 @pytest.mark.parametrize(
     "ids", ['event_id = "id"\ndeduplicate = "ingest"', 'event_id = "id"\ndeduplicate = "inline"', ""]
 )
@@ -86,6 +89,7 @@ def test_a_statement_lists_no_reject_that_recounts_have_taken_into_all_aggregate
         assert (amount(summary, aggregate), [*summary["audit"]["rejects"].values()]) == (501, [listed])
 
 
+@few_cases(1)
 @pytest.mark.parametrize("has_reject", [True, False])
 def test_a_field_that_one_aggregate_no_longer_needs_is_a_change_for_all(simulate, has_reject):
     meter = Meter(lambda toml: simulate(toml.replace('max = ["amount"]', 'max = ["size"]')), KEPT)
@@ -139,6 +143,7 @@ def test_a_copy_of_an_event_that_a_recount_took_in_counts_once(simulate):
     assert meter.ask("audit")["balanced"]
 
 
+@full_suite_only
 def test_the_audit_compares_a_row_although_kafka_has_deleted_older_results(simulate):
     meter = Meter(simulate, is_followed=True)
     meter.live_until("2025-01-20")
@@ -149,6 +154,7 @@ def test_the_audit_compares_a_row_although_kafka_has_deleted_older_results(simul
     assert not meter.ask("audit", "--view", expect=1)["balanced"]
 
 
+@full_suite_only
 def test_the_continuous_audit_proves_a_bill_from_the_view_and_finds_a_changed_row(simulate):
     meter = Meter(simulate, is_followed=True)
     meter.send(93_318)
@@ -161,6 +167,7 @@ def test_the_continuous_audit_proves_a_bill_from_the_view_and_finds_a_changed_ro
     assert "the continuous audit finds a difference" in meter.refusal(*CLOSE, "--audit", "follow")
 
 
+@full_suite_only
 def test_a_new_view_marks_what_it_may_lack_and_explain_takes_the_statement(simulate):
     meter = Meter(simulate, is_followed=True)
     meter.keep(400, "in", "dropped")
@@ -220,6 +227,7 @@ def test_a_recount_that_adds_a_credit_after_a_deletion_says_that_it_lowers_a_num
     assert "amount -5" in meter.command(*recount, "--trust-timestamps")
 
 
+@few_cases(1)
 @pytest.mark.parametrize("kept_days", [50, -1])
 def test_a_backfill_does_not_hide_from_a_replay_that_a_recounted_event_is_deleted(simulate, kept_days):
     meter = Meter(simulate, KEPT, source=FORGETS)

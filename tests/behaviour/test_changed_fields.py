@@ -15,7 +15,7 @@ from tests.simulation.histories.rules import ms_of
 from tests.simulation.meter import JANUARY
 from tests.simulation.owner import FEBRUARY, INGEST, INLINE, NO_IDS, Owner
 from tests.simulation.pipelines import forget_modules
-from tests.support.examples import full_suite_only
+from tests.support.examples import cases_in_ci, full_suite_only
 
 pytestmark = full_suite_only
 
@@ -163,6 +163,7 @@ CASES = [(name, INLINE) for name in STORIES]
 CASES += [(name, ids) for name in ("reads both names", "there and back") for ids in (INGEST, NO_IDS)]
 
 
+@cases_in_ci(7)
 @pytest.mark.parametrize(("name", "ids"), CASES, ids=[f"{name}, {ids[-7:-1] or 'no ids'}" for name, ids in CASES])
 def test_the_audit_stays_green_and_a_recount_closes_the_month(simulate, name, ids):
     story = STORIES[name]

@@ -19,6 +19,7 @@ from tests.simulation.histories.rules import DAY, ms_of
 from tests.simulation.launcher import Launcher, RefusedError
 from tests.simulation.losses import lose_state
 from tests.simulation.pipelines import Simulated
+from tests.support.examples import cases_in_ci
 
 Simulate = Callable[[str], Simulated]
 
@@ -184,6 +185,7 @@ def test_commands_work_with_the_unchanged_file_until_the_next_start(released: Si
     assert values_of_runs(run) == [(HOUR, None, MINUTE)]
 
 
+@cases_in_ci(1)
 @pytest.mark.parametrize("how", ["upgrade", "start"])
 def test_the_next_start_takes_the_new_values_and_its_month_is_proven(released: Simulated, how: str) -> None:
     run = released
@@ -321,6 +323,7 @@ def test_an_application_names_the_line_and_then_takes_the_new_values(simulate: S
     assert january(run) == 1
 
 
+@cases_in_ci(1)
 def test_the_continuous_audit_proves_a_month_across_the_upgrade_without_its_records(released: Simulated) -> None:
     run = released
     run.world.kafka.topics["shop.in"].own["retention.ms"] = str(7 * DAY)

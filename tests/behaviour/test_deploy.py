@@ -16,6 +16,7 @@ from tests.simulation.launcher import Launcher
 from tests.simulation.meter import PIPELINE
 from tests.simulation.owner import FEBRUARY, INGEST, INLINE, MODES, Owner
 from tests.simulation.pipelines import forget_modules, simulated
+from tests.support.examples import cases_in_ci
 
 WITH_EU = '["live"]', '["live", "eu"]'
 BY_ENV = 'name = "daily"\nkey = ["customer"]', 'name = "daily"\nkey = ["customer", "env"]'
@@ -84,6 +85,7 @@ def test_a_stopped_job_is_started_and_a_running_one_is_left_alone(simulate):
     assert owner.close_february() == (30, 20)
 
 
+@cases_in_ci(2)
 @MODES
 @pytest.mark.parametrize("is_stopped", [False, True])
 def test_a_change_restates_the_unbilled_month_and_leaves_the_closed_one(simulate, ids, is_stopped):
@@ -151,6 +153,7 @@ def test_a_corrected_function_prices_the_open_month(simulate, tmp_path):
     assert amounts(owner) == [15, 1_800]
 
 
+@cases_in_ci(1)
 @MODES
 def test_only_rejects_that_the_new_rules_accept_cause_a_replay(simulate, ids):
     owner = Owner(simulate, ids, has_past=False)
@@ -195,6 +198,7 @@ def test_an_earlier_from_gives_a_closed_period_adjustments(simulate):
     assert not deploy(owner, "--from", "2025-01-01")["changed"]
 
 
+@cases_in_ci(1)
 @MODES
 def test_a_new_key_is_rebuilt_and_no_command_needs_an_edit(simulate, ids):
     owner = Owner(simulate, ids)
@@ -261,6 +265,7 @@ def test_a_stated_generation_is_never_passed(simulate):
     assert "`generation = 2`" in owner.refusal("deploy", "--yes")
 
 
+@cases_in_ci(1)
 @pytest.mark.parametrize("change", [WITH_EU, BY_ENV], ids=["upgrade", "rebuild"])
 def test_a_deploy_with_ingest_can_be_killed_again_and_again(simulate, change):
     owner = Owner(simulate, INGEST)

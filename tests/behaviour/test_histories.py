@@ -1,7 +1,8 @@
-"""A few histories, and what their runner promises. The group ``histories`` has many more."""
+"""Simulated years, and what their runner promises. CI has a few, and the release suite many more."""
 
 from __future__ import annotations
 
+import os
 import re
 import subprocess
 import sys
@@ -11,21 +12,23 @@ from pathlib import Path
 
 import pytest
 
+from surecount._util.places import PROJECT
 from tests.simulation.histories import planted
+from tests.simulation.histories.finders import FINDERS
 from tests.simulation.histories.plan import Plan, Step, plain_plan_of
 from tests.simulation.histories.rules import Rules
 from tests.simulation.histories.running import simulate, without_timing
 from tests.simulation.histories.shrinking import shortest
-from tests.suite.groups import ROOT
-from tests.support.examples import full_suite_only
+from tests.support.examples import cases_in_ci
+from tests.support.seeds import SEED
 
 
 def histories(*arguments):
     command = [sys.executable, "-m", "tests.simulation.histories", "--processes", "1", *map(str, arguments)]
-    return subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
+    return subprocess.run(command, cwd=PROJECT, capture_output=True, text=True, check=False)
 
 
-@full_suite_only
+@pytest.mark.release
 def test_histories_pass_and_a_seed_repeats_whatever_ran_before_it():
     digests = []
     for seeds in ((101, 103), (103,)):
@@ -36,14 +39,25 @@ def test_histories_pass_and_a_seed_repeats_whatever_ran_before_it():
     assert digests[1] == digests[2]
 
 
-@full_suite_only
+@pytest.mark.parametrize(
+    "seeds",
+    [
+        pytest.param([], marks=[pytest.mark.release, pytest.mark.timeout(3_600)], id="fixed"),
+        pytest.param([f"{SEED}-{SEED + 299}"], marks=[pytest.mark.soak, pytest.mark.timeout(0)], id="drawn"),
+    ],
+)
+def test_many_histories_pass(seeds):
+    done = histories("--processes", os.cpu_count(), *seeds)
+    assert done.returncode == 0, done.stdout + done.stderr
+
+
+@pytest.mark.release
 @pytest.mark.parametrize("name", planted.FAULTS)
-def test_a_planted_fault_is_found_by_its_known_history(name, tmp_path):
-    """The group ``histories`` shows that the history passes without the fault."""
-    done = histories("--plant", name, "--failures-to", tmp_path / "failures")
+def test_a_planted_fault_is_found_by_its_known_history(name):
+    """The fixed histories have it, too, so it passes without the fault."""
+    done = histories("--plant", name)
     assert done.returncode == 1
     assert re.match(r"seed \d+, ", done.stdout), done.stdout + done.stderr
-    assert (tmp_path / "failures").read_text() == f"{done.stdout.partition(',')[0]}\n"
 
 
 @pytest.mark.parametrize("fault", planted.FAULTS.values(), ids=planted.FAULTS)
@@ -78,6 +92,12 @@ def test_a_plan_that_once_failed(plan):
     assert not outcome.fault, outcome
 
 
+@pytest.mark.parametrize("name", [name for name, plan in FINDERS.items() if len(plan.steps) < 10])
+def test_a_short_history_passes_without_the_fault_that_it_would_find(name):
+    outcome = simulate(FINDERS[name])
+    assert not outcome.fault, outcome
+
+
 def test_a_replay_withholds_an_event_if_retention_does_not_explain_what_a_recounted_topic_lacks():
     """The topic's first record is weeks younger than retention would leave, so somebody may have deleted more."""
     steps = (
@@ -100,6 +120,7 @@ def test_an_old_event_before_a_kill_is_rejected_once(kill_seed):
     assert outcome.counts["old record before a restore: rejected"] >= 2
 
 
+@cases_in_ci(1)
 @pytest.mark.parametrize("remembers", [False, True])
 def test_both_modes_of_deduplication_give_the_same_totals(remembers):
     kinds = ("days", "kill", "void", "days", "old", "replay", "query", "pause", "backfill", "copies", "query")

@@ -19,6 +19,7 @@ from tests.behaviour.test_bills import KEPT
 from tests.simulation import commands
 from tests.simulation.histories.rules import ms_of
 from tests.simulation.meter import BEHIND_INGEST, FORGETS, JANUARY, PIPELINE, Meter
+from tests.support.examples import cases_in_ci
 
 FIRST = "2025-01-01"
 NOON = ms_of(f"{FIRST}T12:00:00Z")
@@ -51,6 +52,7 @@ def lose_the_list(meter):
     meter.run.delete_before("shop.dropped", Partitions(meter.kafka, ["shop.dropped"]).ends()["shop.dropped", 0])
 
 
+@cases_in_ci(3)
 @pytest.mark.parametrize(
     "story",
     [

@@ -1,7 +1,4 @@
-"""The oracle of invoices: what it draws, how it reads refusals, and that it finds wrong bills.
-
-The group ``invoices`` runs its histories.
-"""
+"""The oracle of invoices: what it draws, how it reads refusals, and that it finds wrong bills and no others."""
 
 from __future__ import annotations
 
@@ -17,6 +14,7 @@ from pathlib import Path
 import pytest
 from pydantic import BaseModel
 
+from surecount._util.places import PROJECT
 from surecount.model import config
 from surecount.model.config import reference
 from surecount.model.config.generations import REBUILD
@@ -29,8 +27,6 @@ from tests.simulation.invoices.billing import Billing
 from tests.simulation.invoices.changes import CHANGES, HARMLESS, NOT_SIMULATED
 from tests.simulation.invoices.model import Record
 from tests.simulation.invoices.rules import MODES, RAW, first_rules
-from tests.suite.groups import ROOT
-from tests.support.examples import full_suite_only
 
 EDITS = [edits for changes in CHANGES.values() for edits in changes.values()]
 
@@ -89,8 +85,8 @@ def test_the_pairs_have_each_ordered_pair_of_kinds_once():
     assert plans.pairs("inline", 5) == plans.pairs("inline", 5) != plans.pairs("inline", 6)
 
 
-def test_ci_runs_the_histories_that_find_planted_faults():
-    assert {*map(str, plans.of_ci())} >= {*planted.FINDERS.values()}
+def test_the_release_suite_runs_the_histories_that_find_planted_faults():
+    assert {*map(str, plans.of_a_release())} >= {*planted.FINDERS.values()}
 
 
 def test_the_singles_have_each_action_and_seeds_have_each_mode():
@@ -199,14 +195,30 @@ def test_each_fault_can_be_planted(fault):
     assert Path(find_spec(fault.module).origin).read_text(encoding="utf-8").count(fault.right) == 1
 
 
-@full_suite_only
+def invoices(*arguments):
+    command = [sys.executable, "-m", "tests.simulation.invoices", *arguments]
+    return subprocess.run(command, cwd=PROJECT, capture_output=True, text=True, check=False)
+
+
+@pytest.mark.release
 @pytest.mark.parametrize("evidence", planted.FAULTS)
-def test_without_one_kind_of_evidence_an_invoice_is_wrong(evidence, tmp_path):
-    """The group ``invoices`` shows that the history is right with it."""
+def test_without_one_kind_of_evidence_an_invoice_is_wrong(evidence):
+    """The next test shows that the history is right with it."""
     history = planted.FINDERS[evidence]
-    command = [sys.executable, "-m", "tests.simulation.invoices", "run", *history.split(), "--plant", evidence]
-    command += ["--failures-to", tmp_path / "failures"]
-    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
+    done = invoices("run", *history.split(), "--plant", evidence)
     assert done.returncode == 1
     assert f"{history}  # wrong invoice" in done.stdout, done.stdout + done.stderr
-    assert (tmp_path / "failures").read_text() == f"{history}\n"
+
+
+@pytest.mark.parametrize(
+    "histories",
+    [
+        *(f"run {history}" for history in planted.FINDERS.values()),
+        pytest.param("release --processes 0", marks=[pytest.mark.release, pytest.mark.timeout(3_600)]),
+        pytest.param("pairs --processes 0", marks=[pytest.mark.soak, pytest.mark.timeout(0)]),
+        pytest.param("team 1-300 --processes 0", marks=[pytest.mark.soak, pytest.mark.timeout(0)]),
+    ],
+)
+def test_the_invoices_are_right(histories):
+    done = invoices(*histories.split())
+    assert done.returncode == 0, done.stdout + done.stderr

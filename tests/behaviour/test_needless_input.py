@@ -14,7 +14,7 @@ from surecount.history.stores import SUBTOTALS
 from surecount.operate.amend.recount_input import longest
 from tests.behaviour.test_subtotals import INLINE, REASON, files, follow_until, make, raw_reads
 from tests.simulation.meter import JANUARY
-from tests.support.examples import full_suite_only
+from tests.support.examples import cases_in_ci, full_suite_only
 
 pytestmark = full_suite_only
 
@@ -44,6 +44,7 @@ def planned(meter):
     return found["records"]["records"], whole["records"]["records"], found["adjustments"]
 
 
+@cases_in_ci(1)
 @pytest.mark.parametrize("source", [FORGETFUL, INLINE, None], ids=["forgetful", "remembering", "without ids"])
 def test_a_recount_reads_as_much_after_half_a_year_as_after_a_month(simulate, source):
     meter = january(simulate, source)
@@ -72,6 +73,7 @@ def test_backfills_are_read_and_proven_without_the_months_between_them(simulate,
     assert books[1]["adjusted"] == 2
 
 
+@cases_in_ci(1)
 @pytest.mark.parametrize("is_followed", [True, False])
 def test_an_event_that_has_counted_with_a_later_time_does_not_count_again(simulate, is_followed):
     meter = january(simulate)
@@ -171,6 +173,7 @@ def test_a_record_that_was_too_large_counts_once_the_job_has_a_higher_limit(simu
     assert meter.ask("audit", "--fresh")["balanced"]
 
 
+@cases_in_ci(1)
 @pytest.mark.parametrize("seed", range(3))
 def test_late_events_copies_and_voids_have_the_same_result_with_and_without_subtotals(simulate, seed):
     chance, sent = random.Random(seed), []

@@ -19,7 +19,7 @@ from tests.simulation.histories.plan import Plan, Step
 from tests.simulation.histories.rules import Rules, ms_of
 from tests.simulation.meter import JANUARY
 from tests.simulation.pipelines import Simulated
-from tests.support.examples import full_suite_only
+from tests.support.examples import cases_in_ci, full_suite_only
 
 PIPELINE = """
 [source]
@@ -143,6 +143,7 @@ def test_an_upgrade_with_the_same_code_marks_nothing(simulate):
     assert "nothing to change" in meter.recount()
 
 
+@cases_in_ci(1)
 @pytest.mark.parametrize("mode", MODES)
 def test_a_new_price_applies_to_the_open_month(simulate, mode):
     meter = Gateway(simulate, MODES[mode])
@@ -178,6 +179,7 @@ def test_a_new_price_applies_to_the_open_month(simulate, mode):
     meter.audit()
 
 
+@cases_in_ci(1)
 @pytest.mark.parametrize("mode", MODES)
 def test_a_new_aggregate_gets_its_open_month(simulate, mode):
     meter = Gateway(simulate, MODES[mode])
@@ -219,6 +221,7 @@ def test_events_that_a_recount_takes_in_count_once(simulate, mode):
     meter.audit()
 
 
+@cases_in_ci(1)
 @pytest.mark.parametrize("running", ["", 'running = "2 s"\n'], ids=["without running totals", "with them"])
 def test_a_rebuild_can_follow_in_the_same_month(simulate, running):
     meter = Gateway(simulate)
@@ -292,6 +295,7 @@ def test_the_audit_finds_a_wrong_adjustment_while_the_window_is_open(simulate, p
     assert finding in meter.command("audit", expect=1)
 
 
+@cases_in_ci(1)
 @full_suite_only
 @pytest.mark.parametrize(
     ("seed", "rules"),

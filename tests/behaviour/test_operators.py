@@ -8,6 +8,7 @@ import pytest
 
 from surecount._util import clock
 from surecount.errors import SurecountError
+from tests.support.examples import cases_in_ci
 from tests.support.interleavings import PIPELINE, WINDOW_MS, check_each_result_once
 from tests.support.pipelines import changed, life_of, send, wait_for_checkpoint
 
@@ -23,6 +24,7 @@ def start_somehow(run):
     assert len(run.cluster.running) == 1
 
 
+@cases_in_ci(4)
 @pytest.mark.parametrize("trouble", ["killed", "start", "stop"])
 @pytest.mark.parametrize("command", COMMANDS)
 def test_no_window_is_lost_or_doubled(simulate, command, trouble):

@@ -18,6 +18,7 @@ from surecount.operate.amend.void import Voiding
 from surecount.operate.amend.void_request import request
 from tests.simulation.world import World
 from tests.support.billed_shop import DAY, Shop, enter
+from tests.support.examples import full_suite_only
 
 NEW_YEAR_MS = 1_767_225_600_000
 NO_LEDGER = "no run ledger tells whether the whole period was counted by the present rules"
@@ -30,6 +31,7 @@ def shop(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Shop]:
         yield Shop("127.0.0.1:1", tmp_path)
 
 
+@full_suite_only
 def test_a_period_never_changes_and_what_came_later_is_listed(shop: Shop) -> None:
     shop.count_a_day()
     assert shop.json("close", *DAY, "--dry-run")["digest"] is None

@@ -15,9 +15,12 @@ from tests.support import one_brc
 from tests.support.terminal import invoke
 
 DATA = Path(os.environ.get("SURECOUNT_REAL_DATA", "")).resolve()
-pytestmark = pytest.mark.skipif(
-    not os.environ.get("SURECOUNT_REAL_DATA"), reason="SURECOUNT_REAL_DATA does not name the folder of real files"
-)
+pytestmark = [
+    pytest.mark.release,
+    pytest.mark.skipif(
+        not os.environ.get("SURECOUNT_REAL_DATA"), reason="SURECOUNT_REAL_DATA does not name the folder of real files"
+    ),
+]
 
 
 @pytest.fixture

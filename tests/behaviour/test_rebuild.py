@@ -12,8 +12,10 @@ import pytest
 from tests.simulation.histories.rules import DAY
 from tests.simulation.meter import FORGETS, JANUARY
 from tests.simulation.owner import FEBRUARY, INGEST, INLINE, MODES, NO_IDS, REBUILD, Owner
+from tests.support.examples import cases_in_ci
 
 
+@cases_in_ci(3)
 @MODES
 @pytest.mark.parametrize("event", ["lose_state", "mirror", "corrected rule"])
 def test_one_rebuild_makes_the_month_exact_and_keeps_voids_and_statements(simulate, ids, event):
@@ -49,6 +51,7 @@ def test_a_pipeline_changes_its_mode_buckets_and_ids_and_keeps_its_voids(simulat
     assert [row["sum"]["amount"] for row in owner.rows()] == [3, 30]
 
 
+@cases_in_ci(1)
 @MODES
 def test_a_void_and_a_close_during_a_rebuild_are_carried_over(simulate, ids):
     owner = Owner(simulate, ids)

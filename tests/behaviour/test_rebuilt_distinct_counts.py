@@ -5,10 +5,12 @@ import pytest
 from tests.simulation.flink import sources
 from tests.simulation.meter import JANUARY
 from tests.simulation.owner import INLINE, NO_IDS, Owner
+from tests.support.examples import cases_in_ci
 
 USERS = '[[aggregate]]\nname = "users"\nkey = ["customer"]\ndistinct = ["id"]\nwindow = "1 month"\n'
 
 
+@cases_in_ci(1)
 @pytest.mark.parametrize("ids", [INLINE, NO_IDS], ids=["inline", "no ids"])
 @pytest.mark.parametrize("is_closed_before", [True, False])
 def test_values_that_came_after_their_set_was_gone_are_counted(simulate, monkeypatch, ids, is_closed_before):

@@ -4,6 +4,7 @@ import pytest
 
 from tests.simulation.meter import FORGETS
 from tests.simulation.owner import INGEST, INLINE, REBUILD, Owner
+from tests.support.examples import cases_in_ci
 
 
 def replay_a_reject(simulate, ids):
@@ -17,6 +18,7 @@ def replay_a_reject(simulate, ids):
     return owner
 
 
+@cases_in_ci(1)
 @pytest.mark.parametrize("ids", [INLINE, INGEST], ids=["inline", "ingest"])
 @pytest.mark.parametrize("is_during", [False, True], ids=["before", "during"])
 def test_a_replay_of_an_earlier_generation_counts_once(simulate, ids, is_during):

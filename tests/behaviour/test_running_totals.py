@@ -11,7 +11,7 @@ from surecount.answers.view.database import Database
 from surecount.answers.view.fill import Session
 from surecount.cluster.kafka import clients, topics
 from tests.simulation.meter import Meter
-from tests.support.examples import full_suite_only
+from tests.support.examples import cases_in_ci, full_suite_only
 from tests.support.measures_model import expected, merged
 
 pytestmark = full_suite_only
@@ -47,6 +47,7 @@ def compacted(run):
     return [json.loads(value) for value in newest.values() if value is not None]
 
 
+@cases_in_ci(1)
 @pytest.mark.parametrize(("seed", "source"), [(1, ""), (3, 'event_id = "id"\ndeduplicate = "inline"')])
 def test_a_total_has_only_what_a_checkpoint_covers_and_after_a_pause_all(simulate, seed, source):
     """The event at offset n adds 2 ** n, so a sum tells which events it has."""

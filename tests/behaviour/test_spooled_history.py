@@ -1,9 +1,11 @@
 """A spool's records get the time of their acceptance, so that Kafka does not delete old events on arrival."""
 
 import json
+import shutil
 
 import pytest
 
+from surecount.feed.spool.folder import Folder
 from tests.simulation.histories.rules import DAY
 from tests.simulation.invoices.team import spool
 
@@ -35,3 +37,13 @@ def test_kafka_keeps_an_old_event(simulate, monkeypatch, is_event_time):
         assert timestamp_ms == EVENT_MS
     else:
         assert began_ms <= timestamp_ms < began_ms + 60_000
+
+
+def test_a_spool_whose_folder_is_lost_is_abandoned(simulate, monkeypatch):
+    run = simulate(PIPELINE.format(more=""))
+    monkeypatch.setattr(spool, "FILE", run.file.name)
+    assert spool.post(run.world, json.dumps(EVENT).encode(), "application/cloudevents+json") == 200
+    lost = Folder(run.world.folder / "spool").identity().id
+    shutil.rmtree(run.world.folder / "spool")
+    run.world.advance(DAY)
+    assert f"spool {lost} is abandoned, with 0 events" in run.command("spool abandon", lost)

@@ -28,7 +28,7 @@ from tests.behaviour.test_bills import KEPT
 from tests.behaviour.test_inline_audit import kinds, misjudge
 from tests.simulation.histories.rules import DAY, ms_of
 from tests.simulation.meter import JANUARY, Meter
-from tests.support.examples import full_suite_only
+from tests.support.examples import cases_in_ci, full_suite_only
 
 pytestmark = full_suite_only
 
@@ -122,6 +122,7 @@ def test_the_follower_reads_each_record_once(meter, monkeypatch):
     assert meter.ask("audit")["subtotals"] == {"stored": 5, "read": 0}
 
 
+@cases_in_ci(1)
 @pytest.mark.parametrize("amendments", ["", "void", "void recount"])
 def test_a_followed_close_reads_no_raw_record_of_its_month(meter, monkeypatch, amendments):
     meter.command(*DISMISS)
@@ -195,6 +196,7 @@ def test_a_void_and_its_proof_read_as_much_after_a_year_as_after_a_month(meter, 
     assert totals[1][0].total() <= 2 * totals[0][0].total()
 
 
+@cases_in_ci(1)
 @pytest.mark.parametrize(
     "source", [INLINE, '[source]\ndeduplicate = "ingest"\nremember = "3 d"'], ids=["inline", "ingest"]
 )

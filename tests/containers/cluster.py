@@ -12,20 +12,20 @@ from typing import Any
 
 import yaml
 
+from surecount._util.places import PROJECT
 from surecount._util.waiting import wait_until
 from surecount.cli.step_log import LINE
 from tests.containers.engines import IMAGE, Engine
-from tests.suite.groups import ROOT
 
 FILE = "shop-compose.toml"
 PATIENCE_S = 600
-_SERVICES = yaml.safe_load((ROOT / "docker-compose.yml").read_text(encoding="utf-8"))["services"]
+_SERVICES = yaml.safe_load((PROJECT / "docker-compose.yml").read_text(encoding="utf-8"))["services"]
 _PORTS = {"jobmanager-1": 8081, "jobmanager-2": 8082}
 
 
 def documented_commands() -> set[str]:
     """The arguments of each `docker compose` that the docs show."""
-    page = (ROOT / "docs/guides/applications.md").read_text(encoding="utf-8")
+    page = (PROJECT / "docs/guides/applications.md").read_text(encoding="utf-8")
     lines = [line for line in page.splitlines() if line.startswith("    docker compose ")]
     return {line.removeprefix("    docker compose ") for line in lines}
 
@@ -33,13 +33,13 @@ def documented_commands() -> set[str]:
 class Cluster:
     def __init__(self, engine: Engine, folder: Path) -> None:
         self.engine, self.folder = engine, folder
-        self.pipelines = shutil.copytree(ROOT / "examples", folder / "pipelines")
+        self.pipelines = shutil.copytree(PROJECT / "examples", folder / "pipelines")
         self.done: set[str] = set()
         """The documented commands that have run."""
         (folder / "test.yml").write_text("\n".join(["services:", *map(self._override, _SERVICES)]))
         self._variables = {
             "COMPOSE_PROJECT_NAME": "surecount-test",
-            "COMPOSE_FILE": f"{ROOT}/docker-compose.yml:{folder}/test.yml",
+            "COMPOSE_FILE": f"{PROJECT}/docker-compose.yml:{folder}/test.yml",
             "PIPELINES": str(self.pipelines),
         }
 

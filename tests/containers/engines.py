@@ -16,18 +16,18 @@ from pathlib import Path
 import psutil
 import pytest
 
+from surecount._util.places import PROJECT
 from surecount._util.waiting import wait_until
-from tests.suite.groups import ROOT
 
 IMAGE = "localhost/surecount:test"
 """Not the tag of the Compose file, which may be the user's own image."""
 
-_STORAGE = ROOT / ".cache" / "containers"
+_STORAGE = PROJECT / ".cache" / "containers"
 _STAND_INS = Path(__file__).with_name("stand-ins.Containerfile")
 _BASES = {"PYTHON": "python", "PYTHON_BUILD": "python-build", "MAVEN": "maven", "JAVA": "java"}
 _SERVERS = {"POSTGRES": "postgres", "PROMETHEUS": "prometheus", "ALERTMANAGER": "alertmanager"}
 _PACKAGES = "podman runc netavark aardvark-dns catatonit iptables mmdebstrap curl"
-_COMPOSE = shutil.which("docker-compose") or shutil.which(ROOT / ".cache/compose/bin/docker-compose")
+_COMPOSE = shutil.which("docker-compose") or shutil.which(PROJECT / ".cache/compose/bin/docker-compose")
 _UNSHARE = ("unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc")
 # Without systemd, Podman runs no health check by itself.
 # Netavark 1.4 gives its bridge no fixed address, so the bridge takes the lowest of its ports. When a container changes
@@ -69,7 +69,7 @@ class Engine:
 
     def run(self, *command: object, codes=(0,), variables: Mapping[str, str] = {}) -> subprocess.CompletedProcess[str]:
         done = subprocess.run(
-            [*self.inside, *map(str, command)], cwd=ROOT, env={**os.environ, **self.variables, **variables},
+            [*self.inside, *map(str, command)], cwd=PROJECT, env={**os.environ, **self.variables, **variables},
             stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False,
         )  # fmt: skip
         assert codes is None or done.returncode in codes, f"{command}: {done.stdout[-5_000:]}{done.stderr[-5_000:]}"
@@ -94,7 +94,7 @@ def running_engine() -> Iterator[Engine]:
             "(micromamba create -p .cache/compose -c conda-forge docker-compose)"
         )
     # Podman's storage remembers this path, which has to be short.
-    folder = Path(tempfile.gettempdir(), f"surecount-podman-{hashlib.sha256(bytes(ROOT)).hexdigest()[:8]}")
+    folder = Path(tempfile.gettempdir(), f"surecount-podman-{hashlib.sha256(bytes(PROJECT)).hexdigest()[:8]}")
     folder.mkdir(mode=0o700)
     try:
         builder = Engine("podman", (), _configured(folder))
@@ -128,7 +128,7 @@ def _build_on_stand_ins(podman: Engine) -> None:
         podman.build(f"localhost/{target}", "--target", target, "--file", _STAND_INS, _STAND_INS.parent)
     bases = [f"--build-arg={name}_IMAGE=localhost/{target}" for name, target in _BASES.items()]
     # pip and Maven trust the authorities that this machine trusts.
-    podman.build(IMAGE, "--volume=/etc/ssl/certs:/etc/ssl/certs:ro", *bases, ROOT)
+    podman.build(IMAGE, "--volume=/etc/ssl/certs:/etc/ssl/certs:ro", *bases, PROJECT)
 
 
 @contextmanager
@@ -142,6 +142,6 @@ def _service(variables: Mapping[str, str], folder: Path) -> Iterator[tuple[str, 
         try:
             wait_until((folder / "socket").exists, 120, "Podman", seen=(folder / "service.log").read_text)
             (first,) = psutil.Process(outer.pid).children()
-            yield ("nsenter", f"--target={first.pid}", "--net", "--mount", "--pid", "env", f"--chdir={ROOT}")
+            yield ("nsenter", f"--target={first.pid}", "--net", "--mount", "--pid", "env", f"--chdir={PROJECT}")
         finally:
             outer.kill()

@@ -7,10 +7,10 @@ from datetime import UTC, datetime
 
 import pytest
 
+from surecount._util.places import PROJECT
 from surecount._util.waiting import wait_until
 from tests.containers.cluster import PATIENCE_S
 from tests.containers.engines import IMAGE, running_engine
-from tests.suite.groups import ROOT
 
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(3_600)]
 
@@ -33,10 +33,10 @@ FILE = "/pipelines/meter.toml"
 @pytest.fixture
 def team(tmp_path):
     with running_engine() as engine:
-        team = Team(engine, shutil.copytree(ROOT / "deploy/with-job", tmp_path / "meter"))
+        team = Team(engine, shutil.copytree(PROJECT / "deploy/with-job", tmp_path / "meter"))
         try:
             if not engine.is_podman:
-                engine.build(IMAGE, ROOT)
+                engine.build(IMAGE, PROJECT)
             team.compose("up --detach kafka")
             yield team
         finally:

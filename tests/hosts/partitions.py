@@ -42,7 +42,7 @@ def run(mode: str, seed: int, names: Sequence[str], count: int, minutes: float =
         request = Request(seed, minutes, [FAULTS[name] for name in names], rate=100, keys=10, spool=True)
         # Either way, both TaskManagers have work.
         account = _Partitions(cluster, file, request, count).run(parallelism=2 if mode == "inline" else 1)
-        page = report.write(replace(account, command="make soak ARGS='-k hosts'"), cluster.logs_dir / file.stem)
+        page = report.write(replace(account, command="pytest tests/hosts -m soak"), cluster.logs_dir / file.stem)
         print(page.read_text())
         assert account.passed, account.failure or (account.verdict.violations, account.books.summary())
         assert account.verdict.results > 0

@@ -21,7 +21,6 @@ import pytest
 
 from surecount._util.places import PROJECT
 from tests.hosts.network import CLIENT, CONTROL, LOGS
-from tests.support.environment import is_ci
 
 _UNSHARE = ("unshare", "--net", "--mount", "--ipc", "--pid", "--fork", "--kill-child", "--mount-proc")
 _FIRST = f'mount -t tmpfs run /run && mkdir -p {LOGS} && mount --bind "$0" {LOGS} && echo ready && read'
@@ -35,13 +34,12 @@ ip netns exec probe nft 'table ip probe { set ports { typeof tcp sport; flags dy
 """
 
 
-def skip_unless_possible() -> None:
-    stop = pytest.fail if is_ci() else pytest.skip
+def fail_unless_possible() -> None:
     if missing := [name for name in ("unshare", "nsenter", "ip", "nft", "cc") if not shutil.which(name)]:
-        stop(f"needs Linux with {', '.join(missing)} (Debian: apt install iproute2 nftables gcc)")
+        pytest.fail(f"needs Linux with {', '.join(missing)} (Debian: apt install iproute2 nftables gcc)")
     probe = subprocess.run([*_UNSHARE, "sh", "-ec", _PROBE], capture_output=True, text=True, check=False)
     if probe.returncode:
-        stop(f"needs the right to make network namespaces with nftables, as root has: {probe.stderr.strip()}")
+        pytest.fail(f"needs the right to make network namespaces with nftables, as root has: {probe.stderr.strip()}")
 
 
 @dataclass(frozen=True)
@@ -68,7 +66,7 @@ class Sandbox:
 @contextmanager
 def sandbox(logs: Path) -> Iterator[Sandbox]:
     """Make empty namespaces. Each host will write to its own folder in ``logs``."""
-    skip_unless_possible()
+    fail_unless_possible()
     command = [*_UNSHARE, "bash", "-c", _FIRST, str(logs)]
     with subprocess.Popen(command, cwd=PROJECT, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
         assert process.stdout.readline() == b"ready\n"

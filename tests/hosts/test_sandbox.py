@@ -20,9 +20,11 @@ from surecount.cluster.local.processes import is_alive
 from tests.hosts import firewall, network
 from tests.hosts.faults import FAULTS, SHIFT_S
 from tests.hosts.network import CLIENT
-from tests.hosts.sandbox import sandbox, skip_unless_possible
+from tests.hosts.sandbox import fail_unless_possible, sandbox
 from tests.hosts.servers import fork_on
 from tests.support.shifted_stack import library
+
+pytestmark = pytest.mark.release
 
 SERVER, PORT = network.TASKMANAGERS[0], 7000
 COMMITS = {firewall.KAFKA_COMMIT: b"\0\0\0\x20\0\x1a\0\x05", firewall.POSTGRES_COMMIT: b"Q\0\0\0\x0bCOMMIT\0"}
@@ -108,7 +110,7 @@ def test_the_clock_of_a_running_process_moves(hosts):
 
 
 def test_nothing_outlives_a_killed_test(tmp_path):
-    skip_unless_possible()
+    fail_unless_possible()
     code = f"from {__name__} import *\nwith sandbox(sys.argv[1]) as one: one.call(serve, host=''); print(); input()"
     command = [sys.executable, "-uc", code, tmp_path]
     with subprocess.Popen(command, cwd=PROJECT, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as test:

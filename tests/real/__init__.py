@@ -1,1 +1,1 @@
-"""Tests with real processes. Each folder is a group of tests/suite/groups.py."""
+"""Tests with real processes that are not part of a story. Each is marked ``release`` or ``soak``."""

@@ -6,7 +6,7 @@ import json
 import shutil
 from collections.abc import Iterator
 from functools import partial
-from itertools import cycle, groupby, product
+from itertools import groupby, product
 from pathlib import Path
 from typing import Any
 
@@ -159,15 +159,9 @@ def rescaled_backup(scenario: Scenario, target: Path) -> Path:
     return target
 
 
-def _one_of_each_release():
-    """The last pipeline of each release, which is inline if it can be. Checkpoints and backups alternate."""
-    last_of = {scenario.release: scenario for scenario in SCENARIOS}
-    return [*zip(last_of.values(), cycle([from_checkpoints, from_backup]))]
-
-
-IN_CORE = _one_of_each_release()
-"""Each scenario that continues in the core, with the function that continues it."""
-FURTHER = [pair for pair in product(SCENARIOS, [from_checkpoints, from_backup]) if pair not in IN_CORE]
+IN_CI = [(SCENARIOS[0], from_checkpoints), (SCENARIOS[-1], from_backup)]
+"""The oldest and the newest scenario, each with the function that continues it."""
+FURTHER = [pair for pair in product(SCENARIOS, [from_checkpoints, from_backup]) if pair not in IN_CI]
 
 
 def name_of(parameter):

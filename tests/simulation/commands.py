@@ -18,6 +18,7 @@ import typer
 from sqlalchemy.dialects.sqlite.base import SQLiteDialect
 
 from surecount.cli import console, main
+from tests.support import commands_run
 
 if TYPE_CHECKING:
     from tests.simulation.flink import Cluster
@@ -91,6 +92,8 @@ def run(
                 console.run(_app())
             except SystemExit as end:
                 code = end.code or 0
+    if not process.killed:
+        commands_run.note(line, code)
     printed = (stream.buffer.getvalue().decode() for stream in (out, err))
     return Done(-signal.SIGKILL if process.killed else code, *printed, process.killed, process.writes)
 

@@ -1,1 +1,1 @@
-"""Run the tests in named groups: `make test`, `make test-all` and `.ci/run`."""
+"""Tests of the tests: the planted faults, which show what CI catches, and a run with all examples."""

@@ -1,29 +1,27 @@
-"""Plant faults that only a real stack shows, each in a copy of the checkout, and see a test of the core catch it.
+"""Faults that CI has to catch, each with its test. A fault is planted in a copy of the checkout.
 
-They are in Java, or in what the simulation replaces. Exit code 1 if one is missed.
+The first ten are in Java, or in what the simulation replaces, so only a story shows them.
 """
 
 from __future__ import annotations
 
-import argparse
 import os
 import shutil
 import subprocess
 import sys
-import tempfile
 import zipfile
 from dataclasses import dataclass
 from pathlib import Path
 
+from surecount._util.places import PROJECT
 from surecount.cluster.flink.job_jars import SURECOUNT_JAR
 from surecount.cluster.local import flink
 from surecount.cluster.local.prerequisites import find_java
-from tests.suite.groups import ROOT
 
 
 @dataclass(frozen=True)
 class Fault:
-    """In ``file``, ``right`` becomes ``wrong``. Then ``test`` of ``tests/real/`` fails with the words ``failure``."""
+    """In ``file``, ``right`` becomes ``wrong``. Then ``test`` of ``tests/`` fails with the words ``failure``."""
 
     what: str
     file: str
@@ -34,7 +32,8 @@ class Fault:
 
 
 _JAVA = "java/src/main/java/surecount"
-_TRANSACTIONS = "life/test_transactions.py::test_a_restart_tells_committed_transactions_from_aborted_ones"
+_EXACTLY_ONCE = "stories/test_exactly_once.py::test_each_event_counts_once"
+_LIFECYCLE = "stories/test_lifecycle.py::test_the_books_balance_after_each_step_of_a_lifecycle"
 
 FAULTS = {
     "sink-early": Fault(
@@ -42,7 +41,7 @@ FAULTS = {
         "surecount/datastream/sinks.py",
         '_GUARANTEE = "EXACTLY_ONCE"',
         '_GUARANTEE = "AT_LEAST_ONCE"',
-        _TRANSACTIONS,
+        _EXACTLY_ONCE,
         "records are visible before their commit",
     ),
     "sink-uncommitted": Fault(
@@ -50,7 +49,7 @@ FAULTS = {
         f"{_JAVA}/sink/RecoveringCommitter.java",
         "case COMMIT -> commitOrFail(request)",
         "case COMMIT -> finish(request)",
-        _TRANSACTIONS,
+        _EXACTLY_ONCE,
         "the commit of the restored transaction",
     ),
     "source-aborted": Fault(
@@ -58,15 +57,15 @@ FAULTS = {
         "surecount/datastream/connectors.py",
         '"read_committed"',
         '"read_uncommitted"',
-        "records/test_rejects.py::test_every_bad_record_is_rejected_unchanged_and_the_books_balance",
-        "rejects of records that were aborted",
+        _EXACTLY_ONCE,
+        "rejects of aborted records",
     ),
     "source-recreated": Fault(
         "the source takes the records of a topic that was created again for those that it has read",
         f"{_JAVA}/source/LastRecord.java",
         "if (record.offset() == offset) {",
         "if (record.offset() == -1) {",
-        "life/test_topic_ids.py::test_a_running_job_skips_no_records",
+        _LIFECYCLE,
         "the job to end",
     ),
     "restore-placement": Fault(
@@ -74,7 +73,7 @@ FAULTS = {
         f"{_JAVA}/buckets/Placement.java",
         "context.isRestored() && wasEven != isEven",
         "context.isRestored() && !wasEven && isEven",
-        "life/test_placement.py::test_the_job_fails_once_and_names_the_placement_of_its_savepoint[even-hashed]",
+        _LIFECYCLE,
         "the refusal",
     ),
     "restore-dropped-sink": Fault(
@@ -82,7 +81,7 @@ FAULTS = {
         "surecount/cluster/flink/launch.py",
         '["--allowNonRestoredState"] if moved else []',
         "[]",
-        "records/test_inline.py::test_ids_follow_records_and_not_the_clock_and_rejects_for_age_are_whole",
+        _LIFECYCLE,
         "Cannot map checkpoint/savepoint state",
     ),
     "rescale": Fault(
@@ -90,7 +89,7 @@ FAULTS = {
         "surecount/datastream/submission.py",
         '{"execution.state-recovery.path": json.loads(line)}',
         "{}",
-        "life/test_life.py::test_books_balance_after_a_rescale_and_a_crash_under_load",
+        _LIFECYCLE,
         "the-savepoint-was-not-passed-to-flink",
     ),
     "upgrade": Fault(
@@ -98,7 +97,7 @@ FAULTS = {
         "surecount/cluster/flink/job_jars.py",
         'lib = _completed((archived / _IN_ARCHIVE).rename(archived.with_name("lib")), lib)',
         "shutil.rmtree(archived / _IN_ARCHIVE)",
-        "released/test_rollback.py::test_totals_are_exact_after_an_upgrade_and_a_rollback",
+        "stories/test_stored_data.py::test_totals_are_exact_after_an_upgrade_and_a_rollback",
         "the rollback has other jars",
     ),
     "backup": Fault(
@@ -106,7 +105,7 @@ FAULTS = {
         f"{_JAVA}/Connectors.java",
         "fromGroup ? OffsetsInitializer.committedOffsets() : new Beginnings()",
         "new Beginnings()",
-        "life/test_backup.py::test_a_pipeline_recovers_on_an_empty_stack_and_its_books_balance",
+        "stories/test_backup.py::test_a_pipeline_recovers_on_an_empty_stack_and_its_books_balance",
         "books do not balance",
     ),
     "shipping": Fault(
@@ -114,46 +113,62 @@ FAULTS = {
         "surecount/cluster/flink/launch.py",
         '"--pyFiles", str(code),',
         "",
-        "records/test_own_decode.py::test_commands_and_workers_find_the_function_from_any_folder",
-        "udfs.metrics",
+        _LIFECYCLE,
+        "lifecycle_functions",
+    ),
+    "month-overshoots": Fault(
+        "a month that is anchored on the 31st begins in March instead of February",
+        "surecount/engine/windowing/window_bounds.py",
+        "np.minimum(first + day, after - 1)",
+        "(first + day)",
+        "unit/engine/test_calendar_windows.py",
+        "2024-02-29",
+    ),
+    "close-ignores-audit": Fault(
+        "`close` freezes a period in which the audit finds a difference",
+        "surecount/operate/amend/close.py",
+        "if report.balanced or not report.differences_in(period.begin, period.end):",
+        "if True:",
+        "behaviour/test_periods.py::test_open_windows_cut_windows_and_differences_are_refused",
+        "assert",
+    ),
+    "partial-is-cleared": Fault(
+        "a correction clears the view's mark `partial`",
+        "surecount/answers/view/bulk.py",
+        'return f"{old} OR {new}"',
+        "return new",
+        "unit/answers/view/test_store.py::test_a_correction_does_not_clear_the_mark_partial",
+        "(2, False)",
+    ),
+    "end-of-window": Fault(
+        "a record is on time for a window that has just closed",
+        "surecount/engine/windowing/bucket_windows.py",
+        "is_late = page.times <= until",
+        "is_late = page.times < until",
+        "unit/engine/test_bucket_windows.py"
+        "::test_results_and_corrections_agree_with_a_plain_model_and_no_window_closes_twice",
+        "assert",
     ),
 }
 
 
-def main() -> int:
-    parser = argparse.ArgumentParser(prog='make test-planted ARGS="…"', description=__doc__)
-    parser.add_argument("names", nargs="*", metavar="FAULT", help=f"default: all, which are {', '.join(FAULTS)}")
-    names = parser.parse_args().names or [*FAULTS]
-    if unknown := [name for name in names if name not in FAULTS]:
-        parser.error(f"there is no fault {unknown[0]}")
-    missed = [name for name in names if not is_caught(name, FAULTS[name])]
-    print(f"{len(names) - len(missed)} of {len(names)} faults are caught")
-    return int(bool(missed))
-
-
-def is_caught(name: str, fault: Fault) -> bool:
-    """Run the fault's test, and print the outcome. A failure with other words does not count."""
-    with tempfile.TemporaryDirectory(prefix="surecount-planted-") as folder:
-        copy = Path(folder, "checkout")
-        _copy_checkout(copy)
-        _plant(fault, copy)
-        command = [sys.executable, "-m", "pytest", "-q", "-x", f"--basetemp={folder}/tmp", f"tests/real/{fault.test}"]
-        environment = os.environ | {"PYTHONPATH": str(copy), "GIT_DIR": str(ROOT / ".git")}
-        done = subprocess.run(command, cwd=copy, env=environment, capture_output=True, text=True, check=False)
-    errors = [line for line in done.stdout.splitlines() if line.startswith("E ") and fault.failure in line]
-    if errors:
-        print(f"{name}: {fault.what}\n  caught by {fault.test}\n  {errors[0][:200]}", flush=True)
-    else:
-        print(f"{done.stdout}{done.stderr}{name}: {fault.what}\n  MISSED by {fault.test}", flush=True)
-    return bool(errors)
+def run_with(fault: Fault, folder: Path) -> str:
+    """Run the fault's test in a copy of the checkout that has the fault, and return pytest's output."""
+    copy = folder / "checkout"
+    _copy_checkout(copy)
+    _plant(fault, copy)
+    command = [sys.executable, "-m", "pytest", "-q", "-x", f"--basetemp={folder}/tmp", f"tests/{fault.test}"]
+    environment = os.environ | {"PYTHONPATH": str(copy), "GIT_DIR": str(PROJECT / ".git")}
+    done = subprocess.run(command, cwd=copy, env=environment, capture_output=True, text=True, check=False)
+    return done.stdout + done.stderr
 
 
 def _copy_checkout(copy: Path) -> None:
     """Copy the source, and link what the set-up has made."""
     hidden_or_made = shutil.ignore_patterns(".*", "target", "build", "dist", "test-logs")
-    shutil.copytree(ROOT, copy, symlinks=True, ignore=hidden_or_made)
+    shutil.copytree(PROJECT, copy, symlinks=True, ignore=hidden_or_made)
     for made in (".cache", "java/target"):
-        (copy / made).symlink_to(ROOT / made)
+        (copy / made).symlink_to(PROJECT / made)
 
 
 def _plant(fault: Fault, copy: Path) -> None:
@@ -179,7 +194,3 @@ def _build_jar(source: Path, target: Path) -> None:
         for name in original.namelist():
             compiled = classes / name
             changed.writestr(name, compiled.read_bytes() if compiled.is_file() else original.read(name))
-
-
-if __name__ == "__main__":
-    sys.exit(main())

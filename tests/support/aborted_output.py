@@ -13,7 +13,7 @@ from confluent_kafka import Producer
 
 from surecount._util.waiting import wait_until
 from surecount.cluster.kafka import clients, consumer_groups, topics
-from tests.support.pipelines import results
+from tests.support.pipelines import life_of, results
 
 PIPELINE = """
 [source]
@@ -40,13 +40,18 @@ _JANUARY_MS, _DAY_MS = 1_767_225_600_000, 86_400_000
 
 def send_day(run, day):
     """Send an event of each customer to both partitions, and a bad record to each. That closes the day before."""
-    with Producer(clients.properties(run.pipeline.kafka)) as producer:
-        for partition in range(2):
+    for partition in range(2):
+        with Producer(clients.properties(run.pipeline.kafka)) as producer:
             producer.produce(run.pipeline.first_topic, b"no JSON", f"{day}", partition, headers={"by": b"a test"})
-            for number in range(CUSTOMERS):
-                event = {"id": f"{day}-{number}", "customer": f"c{number}", "tokens": 25}
-                event["ts"] = _JANUARY_MS + day * _DAY_MS + 60_000
-                producer.produce(run.pipeline.first_topic, json.dumps(event), event["id"], partition)
+        send_events(run, day, partition)
+
+
+def send_events(run, day, partition):
+    with Producer(clients.properties(run.pipeline.kafka)) as producer:
+        for number in range(CUSTOMERS):
+            event = {"id": f"{day}-{number}", "customer": f"c{number}", "tokens": 25}
+            event["ts"] = _JANUARY_MS + day * _DAY_MS + 60_000
+            producer.produce(run.pipeline.first_topic, json.dumps(event), event["id"], partition)
 
 
 def written(run, topic):
@@ -60,6 +65,20 @@ def wait_for_records(run, topic, offsets):
 
 def group_offsets(run, job):
     return consumer_groups.committed(run.pipeline.kafka, job.group_id, topics.offsets(*job.reads))
+
+
+def savepoint(run, job):
+    """Take a savepoint, and return the transactions that wait for their commit."""
+    life_of(run).savepoint([job])
+    return life_of(run).snapshots(job).newest.committables
+
+
+def wait_for_restore(run, job_id, count):
+    def has_restored():
+        is_running = all(vertex["status"] == "RUNNING" for vertex in run.flink.vertices(job_id))
+        return run.flink.get(f"/jobs/{job_id}/checkpoints")["counts"]["restored"] >= count and is_running
+
+    wait_until(has_restored, WAIT_S, "the restore", seen=lambda: run.failures(job_id))
 
 
 def abort(run, committables):

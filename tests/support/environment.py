@@ -1,4 +1,4 @@
-"""Settings that save CPU time in the processes that tests start. `make demo` and `make chaos` run without them."""
+"""Settings that save CPU time in the processes that tests start. `make demo` runs without them."""
 
 from __future__ import annotations
 
@@ -36,11 +36,6 @@ QUIET_FLINK = {"heartbeat.interval": "2 s"}
 
 QUIET_BROKER = {"metadata.max.idle.interval.ms": "0", "num.io.threads": "2", "num.network.threads": "1"}
 """Settings with which an idle broker writes nothing to its metadata log, and has fewer threads that wake."""
-
-
-def is_ci() -> bool:
-    """In CI, a test fails where it would skip for a missing server."""
-    return os.environ.get("CI") == "true"
 
 
 def switch_threads_less() -> None:

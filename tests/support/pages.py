@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import os
 import re
 import subprocess
+import sys
 from collections.abc import Iterator
+from pathlib import Path
 
 from surecount._util.places import PROJECT
 from surecount.cli.step_log import LINE
+from surecount.cluster.local.stack import Stack
 
 DOCS = PROJECT / "docs"
 BLOCK = re.compile(r'^```(\w+)(?: title="([^"]+)")?\n(.*?)^```$', re.MULTILINE | re.DOTALL)
@@ -34,3 +38,15 @@ def matches(done: Done, expected: list[str]) -> bool:
 
 def check(done: Done, expected: list[str]) -> None:
     assert matches(done, expected), f"$ {done.args}\n{done.stdout}"
+
+
+def environment_of(stack: Stack) -> dict[str, str]:
+    path = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
+    return {**os.environ, "PATH": path, "COLUMNS": "200", "SURECOUNT_DIR": str(stack.directory), "no_proxy": "*"}
+
+
+def run_typed(command: str, folder: Path, stack: Stack) -> Done:
+    return subprocess.run(
+        command, shell=True, cwd=folder, env=environment_of(stack), text=True, check=False,
+        stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=400,
+    )  # fmt: skip

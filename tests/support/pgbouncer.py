@@ -15,15 +15,12 @@ import pytest
 
 from surecount._util.waiting import wait_until
 from surecount.cluster.local.ports import pick
-from tests.support.environment import is_ci
 from tests.support.postgres import PASSWORD, Postgres
 
 PROGRAM = shutil.which("pgbouncer") or shutil.which("pgbouncer", path="/usr/sbin")
 
-needs_pgbouncer = pytest.mark.skipif(
-    not is_ci() and PROGRAM is None, reason="needs PgBouncer (Debian: apt install pgbouncer)"
-)
-"""Skips a test if PgBouncer is missing. In CI the test runs, and fails."""
+needs_pgbouncer = pytest.mark.release
+"""Marks a test that runs PgBouncer."""
 
 SESSIONS = 2
 _CONFIG = """

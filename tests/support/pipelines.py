@@ -72,7 +72,7 @@ def running_stack(
     finally:
         if request.session.stash.get(FAILED, False):
             # Several pytest processes run at once, each with its own stacks.
-            process = request.config.getoption("--group", None) or os.environ.get("PYTEST_XDIST_WORKER", "main")
+            process = os.getpid()
             kept = KEPT_LOGS / f"{process}-{stack.directory.name}"
             shutil.copytree(stack.logs_dir, kept, dirs_exist_ok=True)
         stack.down(purge=True)
@@ -194,6 +194,22 @@ def keep_forever(pipeline: Pipeline) -> None:
     for pathway in pipeline.pathways:
         for topic in pathway.topics:
             alter(pipeline.kafka_of(pathway), topic, "retention.ms", "-1")
+
+
+def recreate(run: Running, topic: str, partitions: int = 1) -> None:
+    """Delete a topic, and create it again."""
+    kafka = run.pipeline.kafka
+    before = topics.ids_of(kafka, [topic])
+    admin = clients.admin(clients.properties(kafka))
+    for deleted in admin.delete_topics([topic]).values():
+        deleted.result(timeout=10)
+
+    def has_new_id() -> bool:
+        topics.ensure_source(run.pipeline, partitions)
+        topics.ensure_outputs(run.pipeline)
+        return topics.ids_of(kafka, [topic]) not in ({}, before)
+
+    wait_until(has_new_id, 30, f"{topic} to be recreated")
 
 
 class Load:

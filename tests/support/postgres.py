@@ -17,8 +17,6 @@ import pytest
 
 from surecount._util.waiting import wait_until
 from surecount.cluster.local.ports import HOST, pick
-from tests.support.environment import is_ci
-from tests.support.examples import IS_FAST
 
 _FOLDERS = [
     *sorted(Path("/usr/lib/postgresql").glob("*/bin"), reverse=True),
@@ -26,11 +24,8 @@ _FOLDERS = [
 ]
 BIN = next((folder for folder in _FOLDERS if (folder / "initdb").exists()), None)
 
-needs_postgres = pytest.mark.skipif(
-    IS_FAST or (not is_ci() and BIN is None),
-    reason="needs `make test-all` and PostgreSQL (Debian: apt install postgresql)",
-)
-"""Skips a test in `make test`, and if PostgreSQL is missing. In CI, the test fails then."""
+needs_postgres = pytest.mark.release
+"""Marks a test that runs PostgreSQL."""
 
 PASSWORD = "s3cret-of-the-view"
 
@@ -39,7 +34,7 @@ class Postgres:
     """A server with the superuser ``ada``, who logs in with :data:`PASSWORD`."""
 
     def __init__(self, folder: Path, host: str = HOST, port: int | None = None) -> None:
-        assert BIN is not None
+        assert BIN is not None, "PostgreSQL is missing: run .ci/install"
         self.folder, self.host, self.port = folder, host, port or pick(set())
         # It refuses to run as root. Debian's package has made this user.
         self._user: dict[str, Any] = (

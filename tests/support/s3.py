@@ -19,18 +19,13 @@ from pyarrow import fs
 
 from surecount._util.waiting import wait_until
 from surecount.cluster.local.ports import HOST, answers, pick
-from tests.support.environment import is_ci
-from tests.support.examples import IS_FAST
 
 _CHECKOUT = Path(__file__).parents[2]
 _CACHE = _CHECKOUT / ".cache"
 WEED = shutil.which("weed") or shutil.which("weed", path=_CACHE / "seaweedfs" / "bin")
 
-needs_s3 = pytest.mark.skipif(
-    IS_FAST or (not is_ci() and WEED is None),
-    reason="needs `make test-all` and SeaweedFS (micromamba create -p .cache/seaweedfs -c conda-forge seaweedfs)",
-)
-"""Skips a test in `make test`, and if SeaweedFS is missing. In CI, the test fails then."""
+needs_s3 = pytest.mark.release
+"""Marks a test that runs SeaweedFS."""
 
 BUCKET = "company-state"
 REGION = "us-east-1"

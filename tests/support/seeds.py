@@ -1,4 +1,4 @@
-"""The seed of the tests that draw their input. It is fixed in CI, and new in each soak."""
+"""The seed of the tests that draw their input. It is fixed, unless SURECOUNT_SEED names another."""
 
 import os
 

@@ -21,6 +21,7 @@ from surecount.history.evidence.rules import Rules
 from surecount.model import config, misfits
 from surecount.model.config.rules_of_state import rules_of
 from surecount.model.config.stored import config_of
+from tests.support.examples import few_cases
 from tests.support.orders_transform import NOW
 from tests.unit.test_transform import plain, scanned, scanner  # noqa: F401
 
@@ -92,6 +93,7 @@ def drawn(rng: random.Random, *, lenient: bool, optional: bool) -> tuple[dict[st
     return document, "missing_field" if own is ABSENT else "null_field"
 
 
+@few_cases(1)
 @pytest.mark.parametrize("function", [None, "unchanged", "without_columns"])
 @pytest.mark.parametrize("lenient", [False, True])
 @pytest.mark.parametrize("optional", [False, True])

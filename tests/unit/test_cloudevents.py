@@ -30,6 +30,7 @@ from surecount.model.headers import WITHHELD_HEADER
 from tests.simulation.flink.scanner import CloudEventScanner
 from tests.support import fetched
 from tests.support.cloudevents import FORMS, JSON, TIME, Written, attributes, binary, in_base64, structured
+from tests.support.examples import few_cases, full_suite_only
 from tests.support.order_schemas import NOW
 from tests.support.scanner import CLASSES, KafkaRecord, Scanner
 from tests.support.verdicts import Truth, verdicts_of
@@ -181,6 +182,7 @@ RECORDS = {
 }
 
 
+@few_cases(5)
 @pytest.mark.parametrize(("record", "right"), RECORDS.values(), ids=[*RECORDS])
 def test_each_kind_of_record(scanner, record, right):
     assert read(scanner, meter(sums=OPTIONAL, where=PROMPTS), [record]) == [right]
@@ -262,6 +264,7 @@ def test_a_transform_gets_the_arrays_of_each_form(scanner):
     ]
 
 
+@full_suite_only
 @pytest.mark.parametrize("lenient", [False, True])
 def test_all_readers_agree_on_random_records(scanner, lenient):
     chance = random.Random(lenient)
@@ -315,6 +318,7 @@ def of_sdk():
         yield getattr(first_kafka, write)(event, data_marshaller=bytes if data is content else None)
 
 
+@full_suite_only
 def test_what_the_sdk_writes(scanner, monkeypatch):
     monkeypatch.syspath_prepend(
         fetched.packages("cloudevents-2.2.0", "--no-deps", "cloudevents==2.2.0", "deprecation==2.1.0")

@@ -22,7 +22,7 @@ from surecount.engine.fields import times
 from surecount.model import config
 from surecount.model.spec import MAX_EVENT_TIME_MS, EventTime, TimeUnit
 from tests.support import checked_records
-from tests.support.examples import examples
+from tests.support.examples import examples, few_cases
 from tests.support.records import BAD, FINE, GOOD, NO_TIMES, NOW, raw, record
 from tests.support.verdicts import Truth
 
@@ -56,6 +56,7 @@ def verdicts(value: bytes | None, job: Decoder = JOB, audit: Truth = AUDIT) -> t
     return (rejected[0].reason if rejected else None), (judged if isinstance(judged, str) else None)
 
 
+@few_cases(24)
 @pytest.mark.parametrize("name", [*BAD, *FINE])
 def test_job_and_audit_agree_on_known_records(name: str) -> None:
     job, audit = verdicts((BAD | FINE)[name][0])
@@ -160,6 +161,7 @@ def agreed(values: list[bytes]) -> list[str | None]:
     return [reasons.get(row) for row in range(len(values))]
 
 
+@few_cases(15)
 @pytest.mark.parametrize("name", [*checked_records.BAD, *checked_records.FINE])
 def test_job_and_audit_agree_on_known_records_with_checks(name: str) -> None:
     value, reason = checked_records.BAD[name] if name in checked_records.BAD else (checked_records.FINE[name], None)
@@ -280,6 +282,7 @@ MAPPINGS: dict[str, tuple[dict[str, Any], str | None]] = {
 }
 
 
+@few_cases(10)
 @pytest.mark.parametrize(
     ("function", "columns", "reason"),
     [*(("table_of_columns", *case) for case in TABLES.values()), *(("mapping", *case) for case in MAPPINGS.values())],

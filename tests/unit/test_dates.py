@@ -14,6 +14,7 @@ from surecount.model import config
 from surecount.model.config.defaults import changed_defaults
 from surecount.model.config.stored import config_of, pipeline_of
 from tests.support.both_readers import read
+from tests.support.examples import few_cases
 
 NEW_YORK, TOKYO = "America/New_York", "Asia/Tokyo"
 DAYS = (date(2022, 3, 1) - date(1970, 1, 1)).days
@@ -63,6 +64,7 @@ def stored(content):
     return pipeline_of(json.loads(json.dumps(content)), {}, None, "a run")
 
 
+@few_cases(4)
 @pytest.mark.parametrize("zone", [NEW_YORK, TOKYO, "UTC"])
 @pytest.mark.parametrize("kind", DATES)
 def test_a_date_begins_in_the_zone_of_the_windows_also_in_a_stored_run(kind, zone):

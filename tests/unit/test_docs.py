@@ -11,6 +11,7 @@ import pytest
 
 from docs import generate, screens, stored_formats
 from surecount._util.places import PROJECT
+from tests.support.examples import few_cases, full_suite_only
 
 PAGES = sorted(
     page for pattern in ("*.md", "docs/**/*.md", "deploy/**/*.md", "examples/**/*.md") for page in PROJECT.glob(pattern)
@@ -37,6 +38,7 @@ def anchors(page: Path) -> set[str]:
     return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in _HEADING.findall(text)}
 
 
+@few_cases(13)
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(PROJECT)))
 def test_every_link_has_a_target(page: Path) -> None:
     for link in links(page):
@@ -47,6 +49,7 @@ def test_every_link_has_a_target(page: Path) -> None:
             assert anchor in anchors(target), f"{link} leads to no heading"
 
 
+@full_suite_only
 def test_pages_that_the_source_names_exist() -> None:
     """Messages, alerts and comments name a page by its path, with or without an anchor."""
     folders = ("surecount", "jobs", "benchmarks", "java/src", "deploy", "examples", "flink-conf")
@@ -60,12 +63,14 @@ def test_pages_that_the_source_names_exist() -> None:
         assert not anchor or anchor in anchors(PROJECT / path), f"{path}#{anchor}"
 
 
+@full_suite_only
 def test_the_reference_pages_are_up_to_date() -> None:
     """`python -m docs.generate` writes them."""
     made = generate.pages()
     assert {path: path.read_text(encoding="utf-8") for path in made} == made
 
 
+@few_cases(6)
 @pytest.mark.parametrize("columns", [80, 120])
 @pytest.mark.parametrize("name", screens.SCREENS)
 def test_the_output_of_commands_fits_on_a_terminal(name: str, columns: int) -> None:

@@ -13,6 +13,7 @@ from surecount.audit.records.rules import FILTERED
 from surecount.model.config import Pipeline
 from surecount.model.registry.schemas import Schema
 from tests.support.decoded import outcomes
+from tests.support.examples import few_cases, full_suite_only
 from tests.support.known_schemas import REGISTRY, know, order_schema
 from tests.support.order_schemas import NOW, WRITERS, malformed, mutated, nested, pipeline, some_order
 from tests.support.verdicts import Truth
@@ -49,6 +50,7 @@ def assert_agreement(orders: Pipeline, values: Sequence[bytes | None]) -> list[A
     return of_audit
 
 
+@full_suite_only
 @pytest.mark.parametrize("name", SETTINGS)
 @pytest.mark.parametrize("kind", WRITERS)
 def test_on_mutated_values(monkeypatch: pytest.MonkeyPatch, kind: str, name: str) -> None:
@@ -88,6 +90,7 @@ AVRO_TYPES: list[Any] = [
 ]
 
 
+@few_cases(7)
 @pytest.mark.parametrize("type_", AVRO_TYPES, ids=json.dumps)
 def test_on_unusual_avro_types(monkeypatch: pytest.MonkeyPatch, type_: Any) -> None:
     know(monkeypatch, Schema("avro", json.dumps({"type": "map", "values": type_}), id=7))

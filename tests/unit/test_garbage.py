@@ -11,6 +11,7 @@ import psutil
 import pytest
 
 from surecount._util.garbage import give_back_memory, rare_garbage_collection
+from tests.support.examples import full_suite_only
 
 
 def test_garbage_collection_is_normal_again_after_the_block() -> None:
@@ -32,6 +33,7 @@ def test_blocks_of_several_threads_may_end_in_any_order() -> None:
     assert gc.get_threshold() == before
 
 
+@full_suite_only
 @pytest.mark.skipif(platform.libc_ver()[0] != "glibc", reason="other libraries have no such heaps")
 def test_memory_between_blocks_in_use_goes_back_to_the_system() -> None:
     blocks = [b"x" * (50_000 + number) for number in range(2_000)]
@@ -61,6 +63,7 @@ print(psutil.Process().memory_info().rss - before >> 20)
 """
 
 
+@full_suite_only
 @pytest.mark.skipif(platform.libc_ver()[0] != "glibc", reason="other libraries have no such heaps")
 def test_what_threads_have_freed_goes_back_to_the_system() -> None:
     assert int(subprocess.check_output([sys.executable, "-c", _THREADS])) < 10

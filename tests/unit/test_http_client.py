@@ -9,6 +9,7 @@ import pytest
 
 from surecount._util.http_client import exchange
 from surecount.cluster.local import secure
+from tests.support.examples import full_suite_only
 
 NOBODY = "http://127.0.0.1:1"
 
@@ -93,6 +94,7 @@ def test_an_error_quotes_no_secret(monkeypatch, proxy, token):
     assert raised.value.strerror and raised.value.__context__ is None
 
 
+@full_suite_only
 def test_only_the_authorities_of_the_context_are_trusted(tmp_path, monkeypatch, pem):
     secure.make_authority(tmp_path)
     secure.issue(tmp_path, "server")

@@ -9,10 +9,12 @@ import grimp
 import pytest
 
 from surecount._util.places import PROJECT
+from tests.support.examples import full_suite_only
 
 PARTS = ("model", "engine", "cluster", "history", "audit", "feed", "answers", "operate", "cli", "_util")
 
 
+@full_suite_only
 def test_no_files_import_each_other_in_a_circle():
     """Imports inside functions count, and those for type checkers. Only the package itself may name what it likes."""
     graph = grimp.build_graph("surecount", cache_dir=None)

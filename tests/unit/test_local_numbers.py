@@ -18,6 +18,7 @@ from surecount.feed.generator.time_texts import time_texts
 from surecount.model import config
 from surecount.model.registry.schemas import Schema
 from tests.support.both_readers import read
+from tests.support.examples import few_cases
 from tests.support.order_schemas import NOW
 
 SEED = 1
@@ -45,6 +46,7 @@ def times_of(pipeline, numbers):
     return read(pipeline, [b'{"at":%d}' % number for number in numbers], times=True)
 
 
+@few_cases(2)
 @pytest.mark.parametrize("unit", PER_DAY)
 @pytest.mark.parametrize("zone", [NEW_YORK, "Asia/Kathmandu", "America/Havana", "Australia/Lord_Howe"])
 def test_job_and_audit_read_a_number_on_the_clock_of_its_zone(unit, zone):
@@ -90,6 +92,7 @@ def drafted(values, zone, time_zone=None):
     )
 
 
+@few_cases(4)
 @pytest.mark.parametrize(
     ("name", "unit", "has_schema"),
     [

@@ -16,6 +16,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.examples import full_suite_only
+
 ROOT = Path(__file__).parents[2]
 FOLDERS = ("surecount", "jobs", "udfs", "java/src/main")
 MOST_FILES = 12
@@ -114,6 +116,7 @@ def naming(root=ROOT):
     return {name: sorted(words[name]) for name in sorted(words) if words[name]}
 
 
+@full_suite_only
 def test_few_files_name_a_measure():
     files = naming()
     assert len(files) <= MOST_FILES, "\n".join(f"{name}: {', '.join(words)}" for name, words in files.items())

@@ -18,6 +18,7 @@ from surecount.cluster.flink.job_jars import SURECOUNT_JAR
 from surecount.cluster.local.layout import FLINK_JARS, flink_home
 from surecount.errors import SurecountError
 from tests.support.class_files import private_uses
+from tests.support.examples import full_suite_only
 
 JAVA = {path.name: path.read_text() for path in (PROJECT / "java/src/main").rglob("*.java")}
 PYTHON = {
@@ -54,6 +55,7 @@ def test_java_reflects_only_on_listed_names():
     assert reflected_names() <= {part.member.partition("(")[0] for part in listed("java")}
 
 
+@full_suite_only
 @pytest.mark.skipif(not (FLINK_JARS / SURECOUNT_JAR).exists(), reason="needs the jars of `make setup`")
 def test_the_list_has_what_the_jar_links_to_and_nothing_unused():
     libraries = [
@@ -94,6 +96,7 @@ def private_names(text):
     yield from re.findall(r"jvm\.([A-Z][a-z]\w+)", text)
 
 
+@full_suite_only
 def test_python_reaches_private_parts_only_through_the_list():
     importable = {f"{part.owner}.{part.member}" for part in listed("python", "gateway")}
     used = {(file, name) for file, text in PYTHON.items() for name in private_names(text) if name not in importable}

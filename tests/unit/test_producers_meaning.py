@@ -24,6 +24,7 @@ from surecount.operate.doctor.schema_rules import ask_misfits
 from surecount.operate.lifecycle import rejected
 from tests.support.both_readers import read
 from tests.support.decoded import accepted_alone
+from tests.support.examples import few_cases, full_suite_only
 from tests.support.known_schemas import REGISTRY, know
 from tests.support.order_schemas import NOW, pipeline
 from tests.support.scanner import CLASSES, KafkaRecord, Scanner
@@ -73,6 +74,7 @@ SPELLED = f"""syntax = "proto3"; message E {{ repeated .E.LabelsEntry labels = 1
     message LabelsEntry {{ option map_entry = true; string key = 1; optional string value = 2; }} {NESTED} }}"""
 
 
+@full_suite_only
 @pytest.mark.parametrize(("form", "index"), [("short", 0), ("spelled", 1), ("serialized", 1)])
 def test_message_indexes_count_the_map_entries_that_a_schema_shows(monkeypatch, form, index):
     schema = SHORT if form == "short" else SPELLED
@@ -225,6 +227,7 @@ def test_a_json_schema_with_another_scale_is_refused(monkeypatch):
     assert "set scale = 4" in rejected.warning(cents, [Sample(values[1])])
 
 
+@full_suite_only
 @pytest.mark.skipif(not CLASSES.exists(), reason="needs the jars: run `make setup`")
 def test_the_same_with_the_tokens_of_the_jvm():
     plain = [(json.dumps({"n": one}).encode(), right) for one, right in (*CONNECT_JSON, (None, (700,)))]
@@ -281,6 +284,7 @@ def test_days_that_agree_with_kafkas_timestamps_are_refused():
         rejected.warning(of("json", event_time={"field": "at"}), [Sample(b'{"at":19000}', 19_000 * DAY + 5)], ())
 
 
+@few_cases(1)
 @pytest.mark.parametrize(
     "texts",
     [

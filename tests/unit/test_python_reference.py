@@ -5,6 +5,7 @@ from __future__ import annotations
 import surecount as sc
 from docs import python_reference
 from surecount import datastream, settings
+from tests.support.examples import full_suite_only
 
 
 def test_the_page_is_up_to_date() -> None:
@@ -12,6 +13,7 @@ def test_the_page_is_up_to_date() -> None:
     assert python_reference.PAGE.read_text(encoding="utf-8").endswith(python_reference.text())
 
 
+@full_suite_only
 def test_the_page_has_every_exported_name() -> None:
     later = [name for names in vars(sc)["_LATER"].values() for name in names]
     at_once = [name for name, value in vars(sc).items() if getattr(value, "__module__", "").startswith("surecount.")]

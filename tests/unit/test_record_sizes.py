@@ -21,6 +21,7 @@ from surecount.feed.rejects.targets import LeftOutError, check_fits
 from surecount.history.ledger import versions
 from surecount.model import config
 from surecount.model.config.stored import config_of
+from tests.support.examples import full_suite_only
 from tests.support.healthy_pipeline import RUN
 
 LIMIT = 128 << 10
@@ -53,6 +54,7 @@ def test_a_record_fits_after_the_worst_compression(limit: int) -> None:
     assert room_of_results(limit) * 65 // 64 <= limit
 
 
+@full_suite_only
 @pytest.mark.parametrize(("character", "escaped"), [("k", 1), ("é", 2), ('"', 2), ("\x01", 6), ("\x7f", 1), ("😀", 4)])
 def test_job_and_audit_reject_the_same_keys_and_all_other_results_fit(character: str, escaped: int) -> None:
     shop, longest = pipeline(), 62_372 // escaped

@@ -18,6 +18,7 @@ from surecount.model.registry.schemas import HEADER, KEY_HEADER, Registry, Unava
 from surecount.operate.doctor.schema_rules import ask_misfits
 from surecount.operate.lifecycle.trial import rejects_of
 from tests.support.both_readers import read
+from tests.support.examples import few_cases, full_suite_only
 from tests.support.order_schemas import NOW, pipeline
 from tests.support.small_registry import framed, small_registry
 from tests.support.verdicts import Truth, verdicts_of
@@ -55,6 +56,7 @@ def test_an_id_is_that_of_the_context_of_its_topic_also_behind_ingest(registry):
     assert read(with_ids, values, clean, spec=with_ids.aggregate_spec()) == [(7,), (9,)]
 
 
+@full_suite_only
 @pytest.mark.parametrize(
     ("kind", "schema", "indexes", "body"),
     [
@@ -124,6 +126,7 @@ def test_a_client_certificate(tmp_path):
         assert Client(Registry(registry.url, ca_file=authority, cert_file=certificate, key_file=key)).by_id(1) is None
 
 
+@full_suite_only
 @pytest.mark.parametrize("subject", ["orders-value", "R", "orders-R"])
 def test_a_renamed_field_is_found_by_each_of_its_names_in_all_versions(registry, subject):
     versions = [("a", []), ("b", ["a"]), ("c", ["b"]), ("c", [])]
@@ -229,6 +232,7 @@ SUBJECTS = {
 }
 
 
+@few_cases(1)
 @pytest.mark.parametrize(("subjects", "routes", "right"), SUBJECTS.values(), ids=SUBJECTS)
 def test_a_rename_in_a_subject_of_any_name(registry, amounts, caplog, subjects, routes, right):
     for subject, ids in subjects.items():

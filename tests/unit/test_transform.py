@@ -28,6 +28,7 @@ from surecount.feed.rejects.reading import Reject
 from surecount.model import config
 from surecount.testing import stack
 from tests.support import orders_transform as orders
+from tests.support.examples import few_cases
 from tests.support.orders_transform import NOW
 from tests.support.scanner import CLASSES, KafkaRecord, Scanner
 from tests.support.shop_topics import CONTENT, empty_shop
@@ -85,6 +86,7 @@ def of_audit(pipeline, values):
     return by_record(len(values), judged.rejected, judged.of_events, events.times, fields, wanted)
 
 
+@few_cases(1)
 @pytest.mark.parametrize("function", FUNCTIONS)
 @pytest.mark.parametrize("seed", range(2))
 def test_job_and_audit_make_the_events_of_the_model(scanner, function, seed):

@@ -14,6 +14,7 @@ from surecount.feed.encoders.protobuf import Messages
 from surecount.model.registry.schemas import Schema
 from surecount.operate.lifecycle.trial import rejects_of
 from tests.support.both_readers import read
+from tests.support.examples import full_suite_only
 from tests.support.known_schemas import know
 from tests.support.small_registry import framed
 from tests.unit.test_producers_meaning import drafted, of
@@ -57,6 +58,7 @@ def leaves(value, path):
         yield path, value
 
 
+@full_suite_only
 @pytest.mark.parametrize("seed", range(15))
 def test_random_json_is_read_and_written_as_by_googles_library(use, seed):
     chance = random.Random(seed)

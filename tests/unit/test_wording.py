@@ -9,6 +9,7 @@ import pytest
 
 import surecount
 from surecount._util.wording import amount, plural, term
+from tests.support.examples import full_suite_only
 
 ROOT = Path(surecount.__file__).parent
 # A number with separators or a length, then a noun in the plural, with up to two adjectives before it.
@@ -33,6 +34,7 @@ def counts_without_agreement(source):
                 yield f"{text.lineno}: {{{number}}}{noun[0]}"
 
 
+@full_suite_only
 def test_each_count_before_a_noun_is_written_by_plural():
     sources = {file: file.read_text() for file in ROOT.rglob("*.py")}
     with_counts = {file: source for file, source in sources.items() if ":,}" in source or "{len(" in source}

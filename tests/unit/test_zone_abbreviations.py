@@ -14,6 +14,7 @@ from surecount.errors import SurecountError
 from surecount.feed.generator.time_texts import time_texts
 from surecount.model.config import stored
 from tests.support.both_readers import read
+from tests.support.examples import few_cases
 from tests.unit.test_local_numbers import NEW_YORK, meter, ms
 
 NAMED = "%Y-%m-%d %H:%M:%S%.f %Z"
@@ -24,6 +25,7 @@ def times_of(pipeline, *texts):
     return read(pipeline, [json.dumps({"at": text}).encode() for text in texts], times=True)
 
 
+@few_cases(3)
 @pytest.mark.parametrize("has_windows", [False, True])
 @pytest.mark.parametrize(
     ("zone", "change"),

@@ -16,6 +16,8 @@ from surecount.model.config import Kafka
 from tests.support.faults import broker_away
 from tests.support.pipelines import running_stack
 
+pytestmark = pytest.mark.release
+
 
 @pytest.fixture(scope="module")
 def broker(tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequest) -> Iterator[Stack]:

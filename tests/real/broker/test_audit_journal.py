@@ -27,6 +27,8 @@ from surecount.model.config import Kafka
 from tests.support.journaled_job import JournaledJob, use
 from tests.support.topics_in_memory import dump
 
+pytestmark = pytest.mark.release
+
 WAIT_S = 120
 
 

@@ -44,6 +44,8 @@ from tests.support.rejects import reject
 from tests.support.terminal import invoke, refusal
 from tests.support.transactions import write_transaction
 
+pytestmark = pytest.mark.release
+
 PIPELINE = """
 name = "{name}"
 

@@ -27,6 +27,8 @@ from tests.support.commands import COMMAND
 from tests.support.filled_view import get, served
 from tests.support.pipelines import read_committed
 
+pytestmark = pytest.mark.release
+
 
 @pytest.fixture
 def shop(broker: Stack, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Shop:

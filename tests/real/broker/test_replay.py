@@ -25,6 +25,8 @@ from surecount.errors import SurecountError
 from surecount.feed.rejects.replay import replay
 from tests.support.pipelines import Running
 
+pytestmark = pytest.mark.release
+
 AGGREGATE = """
 event_time = { field = "ts", unit = "ms" }
 out_of_orderness = "1 s"

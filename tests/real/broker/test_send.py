@@ -42,6 +42,8 @@ from tests.support.sends import (
     wait_until_sent,
 )
 
+pytestmark = pytest.mark.release
+
 
 @pytest.fixture
 def run(broker: Stack, tmp_path: Path) -> Running:

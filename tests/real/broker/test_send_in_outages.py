@@ -32,6 +32,8 @@ from tests.support.sends import (
     wait_until_sent,
 )
 
+pytestmark = pytest.mark.release
+
 
 @pytest.fixture
 def isolated(broker: Stack, tmp_path: Path) -> Running:

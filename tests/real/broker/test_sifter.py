@@ -20,6 +20,8 @@ from surecount.cluster.kafka.sifter import Sifter
 from surecount.history.journal.log import Journal
 from tests.support.results import pipeline_of
 
+pytestmark = pytest.mark.release
+
 RECORDS = 120_000
 RARE, OTHER, EVERY = (frozenset([text]) for text in (b"<7>", b"<8>", b"<"))
 

@@ -51,6 +51,8 @@ from tests.support.spool_processes import PIPELINE, TIMEOUT_S, Spools
 from tests.support.spools import UnixConnection, append, entry, open_log
 from tests.support.terminal import invoke, refusal
 
+pytestmark = pytest.mark.release
+
 
 @pytest.fixture
 def spools(broker: Stack, tmp_path: Path, request: pytest.FixtureRequest) -> Spools:

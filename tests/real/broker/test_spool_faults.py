@@ -35,6 +35,8 @@ from tests.support.spool_faults import FAULTS, OTHERWISE, STEPS, Life, break_aro
 from tests.support.spool_processes import TIMEOUT_S, Act, At, Spools, freeze, kill, kill_slowly
 from tests.support.threads import running_thread
 
+pytestmark = pytest.mark.release
+
 CLIENTS = 16
 REPORTS = Path("chaos-reports")
 

@@ -79,7 +79,7 @@ def world(broker: Stack, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Ite
 @pytest.mark.parametrize(
     ("count", "results_per_s"),
     [
-        pytest.param(4, 400, marks=pytest.mark.long),
+        (4, 400),
         pytest.param(220, 2_000, marks=[pytest.mark.soak, pytest.mark.timeout(7_200)]),
     ],
 )

@@ -15,6 +15,8 @@ from surecount.operate.chaos.schedule import schedule
 from tests.support.pipelines import KEPT_LOGS
 from tests.support.terminal import invoke
 
+pytestmark = pytest.mark.release
+
 KILLS = ("kill-taskmanager", "kill-worker", "kill-jobmanager", "kill-broker", "kill-two", "kill-in-commit")
 QUICK = (*KILLS, "long-outage")
 THOROUGH = (*QUICK, "long-stall", "outlast-transactions")

@@ -1,1 +1,1 @@
-"""The life of a job: the manual, and what it leaves out of stop, start, rescale, upgrade and repair. One stack."""
+"""What the stories leave out of stop, start, rescale, upgrade and repair."""

@@ -8,30 +8,24 @@ from pathlib import Path
 
 import pytest
 
-from surecount._util.waiting import wait_until
 from surecount.audit.run import audit
 from surecount.cluster.flink.snapshots import Folders
 from tests.support.aborted_output import (
     CUSTOMERS,
     PIPELINE,
-    WAIT_S,
     abort,
     cancel,
     check_once,
     group_offsets,
+    savepoint,
     send_day,
     wait_for_records,
+    wait_for_restore,
     written,
 )
 from tests.support.pipelines import life_of, read_committed, take_checkpoint
 
-pytestmark = pytest.mark.long
-
-
-def savepoint(run, job):
-    """Take a savepoint, and return the transactions that wait for their commit."""
-    life_of(run).savepoint([job])
-    return life_of(run).snapshots(job).newest.committables
+pytestmark = pytest.mark.release
 
 
 def allow_one_more_checkpoint(run, job, job_id):
@@ -40,14 +34,6 @@ def allow_one_more_checkpoint(run, job, job_id):
     folder = Path(Folders.of(run.flink).checkpoints.folder(job_id).uri.removeprefix("file://"))
     for number in range(last + 2, last + 12):
         (folder / f"chk-{number}").touch()
-
-
-def wait_for_restore(run, job_id, count):
-    def has_restored():
-        is_running = all(vertex["status"] == "RUNNING" for vertex in run.flink.vertices(job_id))
-        return run.flink.get(f"/jobs/{job_id}/checkpoints")["counts"]["restored"] >= count and is_running
-
-    wait_until(has_restored, WAIT_S, "the restore", seen=lambda: run.failures(job_id))
 
 
 def test_inline_output_survives_a_refused_commit_a_kill_and_a_rescale(make):

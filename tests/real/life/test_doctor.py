@@ -13,6 +13,7 @@ from collections.abc import Callable
 from typing import Any
 from uuid import uuid4
 
+import pytest
 from confluent_kafka import Producer
 
 from surecount._util.waiting import wait_until
@@ -25,6 +26,8 @@ from surecount.feed.generator.generate import Options, generate
 from surecount.operate.doctor import health
 from surecount.operate.lifecycle.life import Life
 from tests.support.pipelines import PIPELINE, Running, alter, repeated, take_checkpoint
+
+pytestmark = pytest.mark.release
 
 
 def command(run: Running, *arguments: str, expect: int) -> str:

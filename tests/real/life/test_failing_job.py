@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+import pytest
+
 from surecount._util import clock
 from surecount._util.waiting import wait_until
 from tests.support.commands import run_for
 from tests.support.pipelines import PIPELINE, life_of, results, send, wait_for_checkpoint
+
+pytestmark = pytest.mark.release
 
 DECODE = """
 import json, os

@@ -4,8 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+import pytest
+
 from surecount._util.waiting import wait_until
 from tests.support.pipelines import PIPELINE, Running
+
+pytestmark = pytest.mark.release
 
 PARTITIONS = 200
 

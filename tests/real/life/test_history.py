@@ -14,6 +14,8 @@ from tests.simulation.histories.rules import Rules
 from tests.simulation.histories.running import simulate, take_steps, without_timing
 from tests.simulation.world import START_MS
 
+pytestmark = pytest.mark.release
+
 PLAN = Plan(
     1,
     Rules(has_ids=True, zone="Europe/Berlin"),

@@ -8,7 +8,7 @@ from surecount.audit.run import audit
 from tests.support import pathway_outage
 from tests.support.workspace import kafka_only
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.release
 
 
 def test_an_outage_of_one_pathway_stops_no_result_and_loses_no_record(make, tmp_path) -> None:

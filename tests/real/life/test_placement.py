@@ -7,14 +7,16 @@ import pytest
 from tests.support.by_hand import flink_run, refusal
 from tests.support.pipelines import PIPELINE, life_of
 
+pytestmark = pytest.mark.release
 
-@pytest.mark.parametrize(("had", "other"), [("even", "hashed"), ("hashed", "even")])
-def test_the_job_fails_once_and_names_the_placement_of_its_savepoint(make, had, other):
-    run = make(f'{PIPELINE}\n[state]\nplacement = "{had}"\n')
+
+def test_the_job_fails_once_and_names_the_hashed_placement_of_its_savepoint(make):
+    """The story of the lifecycle has the opposite case."""
+    run = make(f'{PIPELINE}\n[state]\nplacement = "hashed"\n')
     life = life_of(run)
     life.start([run.job])
     savepoint = life.stop([run.job])[run.job]
 
-    cause = refusal(run, flink_run(run, savepoint, {}, placement=other))
+    cause = refusal(run, flink_run(run, savepoint, {}, placement="even"))
 
-    assert f'set state.placement = "{had}"' in cause
+    assert 'set state.placement = "hashed"' in cause

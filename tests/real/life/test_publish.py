@@ -9,11 +9,15 @@ import sys
 from collections import Counter
 from contextlib import ExitStack, contextmanager
 
+import pytest
+
 from surecount._util.places import PROJECT
 from surecount._util.waiting import wait_until
 from tests.real.life.test_rebuild import CLOSED, LATER, OPEN, event, wait_for_result
 from tests.support.commands import COMMAND, run_command, run_for
 from tests.support.postgres import PASSWORD, needs_postgres, running_postgres
+
+pytestmark = pytest.mark.release
 
 PIPELINE = """
 [source]

@@ -20,6 +20,8 @@ from surecount.model import config
 from tests.support.commands import COMMAND, run_command, run_for
 from tests.support.pipelines import life_of
 
+pytestmark = pytest.mark.release
+
 PIPELINE = """
 [source]
 topics = ["NAME.in"]

@@ -31,6 +31,8 @@ from tests.support.pipelines import (
     wait_for_checkpoint,
 )
 
+pytestmark = pytest.mark.release
+
 INGEST = """
 [source]
 event_time = { field = "ts", unit = "ms" }
@@ -78,7 +80,6 @@ def paused_broker(stack: Stack) -> Iterator[None]:
         os.kill(broker, signal.SIGCONT)
 
 
-@pytest.mark.long
 def test_starts_of_a_relay_that_would_lose_records_are_refused(make: Callable[..., Running], far: Stack) -> None:
     run = make(INGEST.replace("FAR", far.bootstrap_servers), partitions=1)
     name = run.pipeline.name
@@ -115,7 +116,6 @@ def test_starts_of_a_relay_that_would_lose_records_are_refused(make: Callable[..
     wait_until(lambda: len(run.read(run.pipeline.topics.clean)) == 5 + 2, 60, "the remaining events in the clean topic")
 
 
-@pytest.mark.long
 def test_a_job_continues_without_a_retired_topic_and_after_a_drain(make: Callable[..., Running]) -> None:
     # When Flink drains an idle source, it drops the last watermark. So the source must not become idle.
     both = PIPELINE.replace('idle_after = "5 s"', 'idle_after = "10 min"').replace('"NAME.in"', '"NAME.in", "NAME.old"')

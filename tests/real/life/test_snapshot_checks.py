@@ -17,7 +17,8 @@ from tests.support.by_hand import flink_run, refusal
 from tests.support.faults import broker_away
 from tests.support.pipelines import changed, life_of, results, send, take_checkpoint, wait_for_checkpoint
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.release
+
 
 # Checkpoints are only triggered by the test.
 PIPELINE = """

@@ -2,11 +2,8 @@
 
 from __future__ import annotations
 
-import os
-import signal
 import time
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable
 
 import pytest
 from confluent_kafka import TopicPartition
@@ -14,38 +11,14 @@ from confluent_kafka.admin import AdminClient
 
 from surecount._util.waiting import wait_until
 from surecount.audit.run import audit
-from surecount.cluster.kafka import clients, topics
+from surecount.cluster.kafka import clients
 from surecount.errors import SurecountError
 from surecount.history.ledger import history
 from surecount.operate.doctor import health, topic_ids
-from tests.support.pipelines import PIPELINE, Running, changed, life_of, send, wait_for_checkpoint
+from tests.support.faults import frozen
+from tests.support.pipelines import PIPELINE, Running, changed, life_of, recreate, send, wait_for_checkpoint
 
-
-def recreate(run: Running, topic: str) -> None:
-    """Delete a topic, and create it again."""
-    kafka = run.pipeline.kafka
-    before = topics.ids_of(kafka, [topic])
-    admin = AdminClient(clients.properties(kafka))
-    for deleted in admin.delete_topics([topic]).values():
-        deleted.result(timeout=10)
-
-    def has_new_id() -> bool:
-        topics.ensure_source(run.pipeline, 1)
-        topics.ensure_outputs(run.pipeline)
-        return topics.ids_of(kafka, [topic]) not in ({}, before)
-
-    wait_until(has_new_id, 30, f"{topic} to be recreated")
-
-
-@contextmanager
-def paused_taskmanager(run: Running) -> Iterator[None]:
-    """Let the job read nothing during the block."""
-    taskmanager = run.stack.processes()["taskmanager-1"]
-    os.kill(taskmanager, signal.SIGSTOP)
-    try:
-        yield
-    finally:
-        os.kill(taskmanager, signal.SIGCONT)
+pytestmark = pytest.mark.release
 
 
 def cancel_after_failure(run: Running, job: str, cause: str) -> None:
@@ -89,7 +62,7 @@ def test_a_running_job_skips_no_records(make: Callable[..., Running]) -> None:
     recreate(run, output)
     check_reported(output)
     # The job sees the new topic only when that has grown beyond the job's offset.
-    with paused_taskmanager(run):
+    with frozen(run.stack.processes()["taskmanager-1"]):
         recreate(run, source)
         send(run, 300, at_ms)
     wait_until(lambda: run.flink.state(job) == "FAILED", 60, "the job to end", seen=lambda: run.flink.cause(job))
@@ -103,7 +76,7 @@ def test_a_running_job_skips_no_records(make: Callable[..., Running]) -> None:
     wait_for_checkpoint(run, 300)
 
     # Retention overtakes the running job. A fetch that is under way gets the first of these records only.
-    with paused_taskmanager(run):
+    with frozen(run.stack.processes()["taskmanager-1"]):
         send(run, 1, at_ms)
         send(run, 699, at_ms)
         admin = AdminClient(clients.properties(run.pipeline.kafka))

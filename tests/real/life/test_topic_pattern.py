@@ -39,6 +39,8 @@ from tests.support.commands import run_command, run_for
 from tests.support.headers import origin_of
 from tests.support.pipelines import PIPELINE, Running, life_of, results
 
+pytestmark = pytest.mark.release
+
 BY_PATTERN = PIPELINE.replace(
     'topics = ["NAME.in"]', "topic_pattern = 'NAME\\.in\\..+'\ndiscover_partitions_every = '1 s'"
 )

@@ -5,6 +5,7 @@ from __future__ import annotations
 import shutil
 from collections.abc import Callable
 
+import pytest
 from confluent_kafka import Producer
 
 from surecount._util.waiting import wait_until
@@ -13,6 +14,8 @@ from surecount.cluster.flink import metrics
 from surecount.cluster.flink.transactions import transactions
 from surecount.cluster.kafka import clients, topics
 from tests.support.pipelines import Running, changed, life_of, read_committed, take_checkpoint, wait_for_checkpoint
+
+pytestmark = pytest.mark.release
 
 # Checkpoints are only triggered by the test. Brokers abort transactions that exceed their timeout.
 PIPELINE = """

@@ -29,6 +29,8 @@ from tests.support.interleavings import (
 )
 from tests.support.pipelines import Running, life_of, send, wait_for_checkpoint
 
+pytestmark = pytest.mark.release
+
 
 def arguments(run: Running, command: str, *more: str) -> list[str]:
     return [command, run.file.name, "--dir", str(run.stack.directory), *more]
@@ -59,7 +61,6 @@ def submit_again(run: Running, state: str) -> None:
             launch(run.pipeline, run.flink, run.stack.flink_env(), run.job, last, Path(folder), moved=False)
 
 
-@pytest.mark.long
 def test_each_run_is_submitted_once_after_simultaneous_and_killed_commands(make: Callable[..., Running]) -> None:
     run = make(PIPELINE, partitions=1)
     at_ms = int(time.time() * 1000) // WINDOW_MS * WINDOW_MS - 20 * WINDOW_MS

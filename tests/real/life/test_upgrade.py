@@ -18,6 +18,8 @@ from surecount.operate.lifecycle.upgrade import Upgrade
 from tests.support.commands import run_for
 from tests.support.pipelines import Load, Running
 
+pytestmark = pytest.mark.release
+
 SOURCE = """
 [source]
 topics = ["NAME.in"]

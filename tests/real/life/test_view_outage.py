@@ -14,6 +14,8 @@ from tests.support.commands import run_for
 from tests.support.pipelines import PIPELINE, Load, Running
 from tests.support.postgres import PASSWORD, needs_postgres, running_postgres
 
+pytestmark = pytest.mark.release
+
 
 @needs_postgres
 def test_checkpoints_go_on_while_the_database_is_down(

@@ -1,1 +1,1 @@
-"""Real programs that need no broker and no cluster: a JVM, Chromium, a user's pytest."""
+"""Real programs that need no broker and no cluster: Chromium, and the rules of all time zones."""

@@ -10,6 +10,8 @@ from tests.support import seeds
 from tests.support.calendar_model import clock_changes
 from tests.unit.engine.test_calendar_windows import check_zone
 
+pytestmark = pytest.mark.release
+
 FIXED = ("Europe/Berlin", "Australia/Lord_Howe", "Pacific/Apia")
 
 

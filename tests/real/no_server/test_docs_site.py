@@ -23,7 +23,7 @@ from tests.support.chromium import PHONE, SCREEN, TIMEOUT_MS, cut_off, is_light,
 from tests.support.installed import needs_chromium
 from tests.support.pipelines import KEPT_LOGS
 
-pytestmark = [needs_chromium, pytest.mark.long]
+pytestmark = [needs_chromium]
 
 SCREENSHOTS = ("", "reference/checks/", "manual/close/", "manual/time/")
 """Pages whose screenshots are kept in test-logs/docs-site."""

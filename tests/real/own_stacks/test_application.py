@@ -18,6 +18,8 @@ from tests.support.applications import WAIT_S, Operator
 from tests.support.commands import run_command
 from tests.support.pipelines import keep_forever, read_committed
 
+pytestmark = pytest.mark.release
+
 PIPELINE = """
 name = "meter"
 

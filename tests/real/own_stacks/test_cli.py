@@ -1,4 +1,4 @@
-"""Exit codes of the command line, and the demo."""
+"""A demo that is terminated leaves nothing behind."""
 
 from __future__ import annotations
 
@@ -8,25 +8,12 @@ import subprocess
 import threading
 from pathlib import Path
 
+import pytest
+
 from surecount.cluster.local import processes
-from tests.support.commands import COMMAND, run_command
+from tests.support.commands import COMMAND
 
-
-def test_usage_errors_exit_with_code_2(tmp_path: Path) -> None:
-    (tmp_path / "bad.toml").write_text('name = "bad"\n[source]\ntopics = ["x"]\nidle_after = "5"\n')
-    output = run_command(tmp_path, "check", "bad.toml", expect=2)
-    assert "bad.toml: source.idle_after: '5' is not a duration" in output
-    assert "bad.toml: aggregate is missing" in output
-    run_command(tmp_path, "nonsense", expect=2)
-    shown = run_command(tmp_path, "--help")
-    assert "Write a pipeline" in shown
-    assert "Commands" not in shown  # the title for commands without a group
-
-
-def test_the_demo_balances_after_its_kill(tmp_path: Path) -> None:
-    output = run_command(tmp_path, "demo", "--seconds", "20")
-    assert "kill -9" in output
-    assert "books balance: " in output
+pytestmark = pytest.mark.release
 
 
 def test_a_terminated_demo_leaves_no_process_and_no_file(tmp_path: Path) -> None:

@@ -20,6 +20,8 @@ from tests.support.by_hand import flink_run, refusal
 from tests.support.pipelines import Running, changed, life_of, read_committed, running_stack, send, take_checkpoint
 from tests.support.transactions import TRANSACTION_RECORDS, write_transaction
 
+pytestmark = pytest.mark.release
+
 # Checkpoints are only triggered by the test.
 PIPELINE = """
 [source]

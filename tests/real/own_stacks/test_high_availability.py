@@ -20,6 +20,8 @@ from surecount.cluster.local.stack import Stack
 from surecount.errors import SurecountError
 from tests.support.pipelines import Load, Running, running_stack
 
+pytestmark = pytest.mark.release
+
 PIPELINE = """
 [source]
 topics = ["NAME.in"]
@@ -91,7 +93,6 @@ def lost_connections(stack: Stack, since: dict[Path, int]) -> list[str]:
     return found
 
 
-@pytest.mark.long
 def test_a_job_survives_killed_jobmanager_and_zookeeper(
     make: Callable[..., Running], load: Callable[..., Load], stack: Stack
 ) -> None:

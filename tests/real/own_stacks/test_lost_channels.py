@@ -21,6 +21,8 @@ from tests.support.own_jobs import flink_run, produce
 from tests.support.pipelines import PIPELINE, drain, results, running_stack, send, wait_for_checkpoint
 from tests.support.usage_events import event_id, usage_event
 
+pytestmark = pytest.mark.release
+
 SUPPORT = Path(__file__).parents[2] / "support"
 FAULTY = PIPELINE.replace('topics = ["NAME.in"]', 'topics = ["NAME.in"]\ndecode = "NAME_faults:decode"')
 INGEST = """

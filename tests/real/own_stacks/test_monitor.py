@@ -25,6 +25,8 @@ from tests.support.commands import COMMAND, run_for
 from tests.support.marked import marked_environment, processes_of
 from tests.support.pipelines import PIPELINE, Load, Running, alter, running_stack
 
+pytestmark = pytest.mark.release
+
 WEEK_S = 604_800
 # Python workers report their versions after their first records, so the second collection of costly facts has them.
 # Costly facts are part of every COSTLY_EVERY-th collection, and a collection takes some seconds.

@@ -17,6 +17,8 @@ from surecount.feed.generator.options import Options
 from surecount.operate.lifecycle.submit import submit
 from tests.support.pipelines import PIPELINE, running_stack
 
+pytestmark = pytest.mark.release
+
 WRITER = ("org.apache.flink.connector.kafka.sink.ExactlyOnceKafkaWriter", "ownedSubtaskIds")
 GRPC = ("org.apache.beam.vendor.grpc.v1p69p0.io.grpc.internal.AbstractServerStream", "outboundClosed")
 

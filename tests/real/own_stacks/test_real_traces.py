@@ -22,9 +22,12 @@ from tests.support.pipelines import running_stack
 from tests.support.terminal import invoke
 
 TRACES = Path(os.environ.get("SURECOUNT_REAL_DATA", "")).resolve() / "azure-llm"
-pytestmark = pytest.mark.skipif(
-    not os.environ.get("SURECOUNT_REAL_DATA"), reason="SURECOUNT_REAL_DATA does not name the folder of real files"
-)
+pytestmark = [
+    pytest.mark.release,
+    pytest.mark.skipif(
+        not os.environ.get("SURECOUNT_REAL_DATA"), reason="SURECOUNT_REAL_DATA does not name the folder of real files"
+    ),
+]
 
 FILE = "tokens.toml"
 # The draft has one total for each minute. This gives all subtasks state, which is open while the job is stopped.

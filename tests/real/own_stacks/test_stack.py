@@ -23,6 +23,8 @@ from surecount.errors import SurecountError
 from tests.support.sockets import LOOPBACK, listening_addresses
 from tests.support.terminal import invoke
 
+pytestmark = pytest.mark.release
+
 NAMES = {"supervisor", "kafka-1", "jobmanager", "taskmanager-1"}
 # A TaskManager restarts in about 5 s, and in 10 s on a busy machine. The rest is a margin.
 RECOVERY_S = 60.0

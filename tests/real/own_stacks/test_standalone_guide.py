@@ -23,6 +23,8 @@ from tests.support.marked import marked_environment, processes_of
 from tests.support.own_jobs import produce
 from tests.support.pipelines import keep_forever, read_committed
 
+pytestmark = pytest.mark.release
+
 GUIDE = (PROJECT / "docs/guides/applications.md").read_text(encoding="utf-8").replace("CLONE", str(PROJECT))
 SECTION = GUIDE.partition("## Application mode without Kubernetes")[2].partition("\n## ")[0]
 (EXPORT,) = re.findall(r"^\$ (export .*)", GUIDE, re.MULTILINE)

@@ -19,6 +19,8 @@ from tests.support import seeds
 from tests.support.pipelines import Running
 from tests.support.records import BAD, FINE
 
+pytestmark = pytest.mark.release
+
 AGGREGATES = """
 [[aggregate]]
 name = "a"

@@ -5,8 +5,12 @@ The job deduplicates inline. The simulation has the other inputs, and a killed r
 
 from __future__ import annotations
 
+import pytest
+
 from tests.support.amended_day import AmendedDay, pipeline_in
 from tests.support.terminal import invoke
+
+pytestmark = pytest.mark.release
 
 PROTOBUF = 'format = "protobuf"\nschema_file = "HERE/use.proto"\n'
 RELAYED = """

@@ -17,10 +17,11 @@ from surecount.history.stores import SUBTOTALS
 from tests.support.commands import run_for
 from tests.support.pipelines import PIPELINE
 
+pytestmark = pytest.mark.release
+
 INLINE = PIPELINE.replace("[source]", '[source]\nevent_id = "id"\ndeduplicate = "inline"')
 
 
-@pytest.mark.long
 def test_processes_change_no_book_and_hide_no_fault(make, monkeypatch):
     run = make(INLINE)
     generate(run.pipeline, Options(events=9_000, keys=20, bad=0.02, duplicates=0.05))

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from pathlib import Path
 
+import pytest
 from confluent_kafka import Producer
 
 from surecount._util.waiting import wait_until
@@ -15,6 +16,8 @@ from surecount.operate.lifecycle.submit import submit
 from tests.support.aborted_output import cancel
 from tests.support.commands import run_for
 from tests.support.pipelines import PIPELINE, Running, results, send, take_checkpoint
+
+pytestmark = pytest.mark.release
 
 DECODE = """
 import json

@@ -22,6 +22,8 @@ from surecount.operate.amend import bounded_job
 from surecount.operate.amend.counting import Counted, Request, Tally, count
 from tests.support.pipelines import PIPELINE, Running, changed
 
+pytestmark = pytest.mark.release
+
 T0 = 1_700_000_000_000
 DIES_ONCE = """
 import os

@@ -8,12 +8,15 @@ from collections.abc import Callable
 from datetime import UTC, datetime, timedelta, timezone
 from itertools import count, cycle
 
+import pytest
 from confluent_kafka import Producer
 
 from surecount._util.waiting import wait_until
 from surecount.audit.run import audit
 from surecount.cluster.kafka import clients
 from tests.support.pipelines import Running, alter, results, wait_for_checkpoint
+
+pytestmark = pytest.mark.release
 
 PIPELINE = """
 [source]

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import time
 
+import pytest
 from confluent_kafka import Producer
 
 from surecount.audit.books.report import Flow
@@ -13,6 +14,8 @@ from surecount.cluster.kafka import clients
 from surecount.testing import Record, run
 from surecount.testing.stack import LocalStack
 from tests.support.pipelines import results
+
+pytestmark = pytest.mark.release
 
 PIPELINE = """
 [source]

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+import pytest
+
 from surecount.feed.send.send import Options, send
 from surecount.model import config
 from surecount.operate.lifecycle.rejected import warning_of_topics
 from tests.support.sends import PIPELINE, raw
 from tests.support.terminal import invoke
+
+pytestmark = pytest.mark.release
 
 
 def test_submit_warns_of_rejects_and_new_drafts_a_file_that_accepts_the_records(make, tmp_path):

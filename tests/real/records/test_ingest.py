@@ -8,6 +8,7 @@ from collections.abc import Callable
 from itertools import count
 from typing import Any
 
+import pytest
 from confluent_kafka import Message, Producer
 
 from surecount._util.waiting import wait_until
@@ -19,6 +20,8 @@ from surecount.operate.lifecycle.submit import submit
 from tests.support.headers import origin_of, own_headers
 from tests.support.pipelines import Running
 from tests.support.records import BAD, GOOD
+
+pytestmark = pytest.mark.release
 
 AGGREGATES = """
 [[aggregate]]

@@ -4,6 +4,7 @@ import json
 import time
 
 import numpy as np
+import pytest
 from confluent_kafka import Producer
 
 from surecount._util.waiting import wait_until
@@ -13,6 +14,8 @@ from surecount.history import dropped
 from surecount.history.ledger import history
 from surecount.history.log import KafkaLog
 from tests.support.pipelines import changed, life_of
+
+pytestmark = pytest.mark.release
 
 PIPELINE = """
 [source]

@@ -15,6 +15,8 @@ from surecount.audit.run import audit
 from surecount.cluster.kafka import clients, topics
 from tests.support.pipelines import Running, results
 
+pytestmark = pytest.mark.release
+
 DIRECT = """
 [source]
 event_time = { field = "at.ts", unit = "s" }
@@ -78,7 +80,7 @@ def records(of_many: int, of_headers: int, of_large: int) -> Iterator[Record]:
     [
         pytest.param(False, ONE, id="one"),
         pytest.param(True, ONE, id="one ingested"),
-        pytest.param(True, SOME, id="some", marks=pytest.mark.long),
+        pytest.param(True, SOME, id="some"),
         pytest.param(True, MANY, id="many", marks=pytest.mark.soak),
     ],
 )

@@ -14,6 +14,8 @@ from surecount.cluster.kafka import clients
 from surecount.operate.lifecycle.submit import submit
 from tests.support.pipelines import wait_for_checkpoint
 
+pytestmark = pytest.mark.release
+
 HOUR_MS = 3_600_000
 HOURS, CUSTOMERS = 365 * 24, 3
 PIPELINE = """

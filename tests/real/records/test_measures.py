@@ -10,6 +10,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 
+import pytest
 from confluent_kafka import Producer
 
 from surecount import Client
@@ -20,6 +21,8 @@ from surecount.history.ledger import history
 from tests.support.commands import run_for
 from tests.support.measures_model import expected, merged, milliseconds
 from tests.support.pipelines import Running, changed, life_of
+
+pytestmark = pytest.mark.release
 
 BEFORE = """
 [source]

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from pathlib import Path
 
+import pytest
 from confluent_kafka import Producer
 
 from surecount.cli import templates
@@ -12,6 +13,8 @@ from surecount.cluster.kafka import clients
 from tests.support.commands import run_command
 from tests.support.pipelines import PIPELINE, Running, results
 from tests.support.projects import write_packages
+
+pytestmark = pytest.mark.release
 
 NOW = 1_700_000_000_000
 

@@ -14,7 +14,7 @@ from tests.support.commands import run_for
 from tests.support.own_jobs import flink_run, produce
 from tests.support.pipelines import Running, keep_forever, life_of
 
-pytestmark = pytest.mark.usefixtures("no_jobs_left")
+pytestmark = [pytest.mark.release, pytest.mark.usefixtures("no_jobs_left")]
 WAIT_S = 240
 JANUARY_MS, DAY_MS = 1_767_225_600_000, 86_400_000
 

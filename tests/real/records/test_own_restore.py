@@ -13,7 +13,8 @@ from tests.support.by_hand import refusal
 from tests.support.own_jobs import flink_run, produce
 from tests.support.pipelines import changed, results, take_checkpoint
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.release
+
 NOON_MS, DAY_MS = 1_767_268_800_000, 86_400_000
 
 PIPELINE = """

@@ -16,6 +16,8 @@ from pyflink.table import DataTypes
 from surecount.cluster.local.layout import EXAMPLES
 from tests.support.mini_cluster import run_python
 
+pytestmark = pytest.mark.release
+
 JOB = Path(__file__).parents[2] / "support" / "streams_job.py"
 ROWS_JOB = JOB.with_name("rows_job.py")
 ODD = 'b"\\\né😀'

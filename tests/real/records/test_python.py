@@ -34,7 +34,7 @@ from tests.support.own_jobs import flink_run, produce
 from tests.support.pipelines import PIPELINE, Running, changed, life_of, read_committed, send
 from tests.support.projects import write_packages
 
-pytestmark = pytest.mark.usefixtures("no_jobs_left")
+pytestmark = [pytest.mark.release, pytest.mark.usefixtures("no_jobs_left")]
 WAIT_S = 240
 
 

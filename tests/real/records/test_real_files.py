@@ -23,9 +23,12 @@ from tests.support.terminal import invoke
 
 DATA = Path(os.environ.get("SURECOUNT_REAL_DATA", "")).resolve()
 BY_REGION = '[[aggregate]]\nname = "regions"\nkey = [{ field = "RegionId", optional = true }]\nwindow = "1 d"\n'
-pytestmark = pytest.mark.skipif(
-    not os.environ.get("SURECOUNT_REAL_DATA"), reason="SURECOUNT_REAL_DATA does not name the folder of real files"
-)
+pytestmark = [
+    pytest.mark.release,
+    pytest.mark.skipif(
+        not os.environ.get("SURECOUNT_REAL_DATA"), reason="SURECOUNT_REAL_DATA does not name the folder of real files"
+    ),
+]
 
 
 def check_fast_path(pipeline, files, records):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Callable
 
+import pytest
 from confluent_kafka import Producer
 
 from surecount.audit.run import audit
@@ -13,6 +14,8 @@ from tests.support.codecs import codecs
 from tests.support.pipelines import Running
 from tests.support.records import BAD, FINE, GOOD
 from tests.support.transactions import write_transaction
+
+pytestmark = pytest.mark.release
 
 PIPELINE = """
 [source]

@@ -7,6 +7,7 @@ from collections import Counter
 from collections.abc import Callable
 from hashlib import sha256
 
+import pytest
 from confluent_kafka import Producer
 
 from surecount.audit.run import audit
@@ -16,6 +17,8 @@ from tests.support.codecs import CODECS, codecs
 from tests.support.headers import origin_of, own_headers
 from tests.support.pipelines import Running, alter
 from tests.support.records import GOOD
+
+pytestmark = pytest.mark.release
 
 PIPELINE = """
 [source]

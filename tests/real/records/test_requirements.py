@@ -12,6 +12,8 @@ from surecount.testing import Record
 from surecount.testing.stack import LocalStack
 from tests.support.wheels import install
 
+pytestmark = pytest.mark.release
+
 METER = """
 import pyarrow.compute as pc
 import surecount as sc

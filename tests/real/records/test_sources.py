@@ -16,6 +16,8 @@ from surecount.errors import SurecountError
 from surecount.operate.lifecycle.submit import check_outputs_empty
 from tests.support.pipelines import Running, repeated, wait_for_checkpoint
 
+pytestmark = pytest.mark.release
+
 PIPELINE = """
 [source]
 topics = ["NAME.one", "NAME.empty", "NAME.two"]

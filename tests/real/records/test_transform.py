@@ -6,8 +6,12 @@ import json
 import shutil
 from pathlib import Path
 
+import pytest
+
 from tests.support.commands import run_command
 from tests.support.run_outputs import comparable
+
+pytestmark = pytest.mark.release
 
 ROOT = Path(__file__).resolve().parents[3]
 

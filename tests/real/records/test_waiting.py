@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable
 
+import pytest
 from confluent_kafka import Producer
 
 from surecount._util.waiting import wait_until
@@ -13,6 +14,8 @@ from surecount.operate.doctor import health
 from tests.support.order_schemas import varint
 from tests.support.pipelines import PIPELINE, Running, read_committed, results, wait_for_checkpoint
 from tests.support.small_registry import framed, small_registry
+
+pytestmark = pytest.mark.release
 
 SCHEMA = 'syntax = "proto3"; message Sale { int64 ts = 1; string customer = 2; int64 amount = 3; }'
 PATIENCE_S = 180

@@ -15,6 +15,8 @@ from surecount.audit.run import audit
 from surecount.cluster.kafka import clients
 from tests.support.pipelines import PIPELINE, Running, alter, wait_for_checkpoint
 
+pytestmark = pytest.mark.release
+
 HOUR_MS = 3_600_000
 YEAR_MS = 365 * 86_400_000
 INGESTED = PIPELINE.replace('idle_after = "5 s"', 'idle_after = "5 s"\nevent_id = "id"\ndeduplicate = "ingest"')

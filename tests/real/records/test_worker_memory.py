@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+import pytest
 from confluent_kafka import Producer
 
 from surecount._util.waiting import wait_until
@@ -11,6 +12,8 @@ from surecount.audit.run import audit
 from surecount.cluster.kafka import clients
 from surecount.operate.doctor import health
 from tests.support.pipelines import PIPELINE, Running, wait_for_checkpoint
+
+pytestmark = pytest.mark.release
 
 DECODE = """
 import json

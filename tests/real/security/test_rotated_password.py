@@ -24,6 +24,8 @@ from tests.support.logins import kafka_threads, set_password
 from tests.support.pipelines import running_stack
 from tests.support.unattended.rotation import replace_file
 
+pytestmark = pytest.mark.release
+
 BROKER = {"listener.name.clients.scram-sha-512.connections.max.reauth.ms": "2000"}
 PIPELINE = """
 name = "shop"

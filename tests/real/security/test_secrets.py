@@ -59,6 +59,8 @@ from tests.support.oauth import TokenServer
 from tests.support.pipelines import PIPELINE, Running, running_stack, send
 from tests.support.unattended import certificates
 
+pytestmark = pytest.mark.release
+
 LIFETIME_S = 20
 MARK = f"mark{secrets.token_hex(8)}"
 # Contains characters with a special meaning in JAAS, SQL, JSON, shells or Kafka.

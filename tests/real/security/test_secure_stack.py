@@ -40,6 +40,8 @@ from tests.support.pipelines import read_committed, running_stack
 from tests.support.published import published
 from tests.support.terminal import refusal
 
+pytestmark = pytest.mark.release
+
 PIPELINE = """
 name = "shop"
 

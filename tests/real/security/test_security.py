@@ -17,6 +17,8 @@ from surecount.errors import SurecountError
 from surecount.model.config import Kafka, Security
 from tests.support import seeds
 
+pytestmark = pytest.mark.release
+
 PROGRAM = Path(__file__).parent / "Credentials.java"
 ODD = [
     "",

@@ -9,11 +9,9 @@ from collections import Counter
 from collections.abc import Sequence
 from concurrent.futures import ProcessPoolExecutor
 from multiprocessing import get_context
-from pathlib import Path
 
 from tests.simulation.histories import planted
 from tests.simulation.histories.finders import FINDERS
-from tests.suite import failures
 from tests.support.environment import LESS_CPU
 
 FIXED = range(1, 33)
@@ -32,9 +30,9 @@ def _cut(text: str) -> str:
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    parser = argparse.ArgumentParser(prog='make histories ARGS="…"', description=__doc__)
+    parser = argparse.ArgumentParser(prog="python -m tests.simulation.histories", description=__doc__)
     parser.add_argument(
-        "seeds", nargs="*", type=_seeds, metavar="SEED", help="such as 7 or 1-1000; default: those of CI"
+        "seeds", nargs="*", type=_seeds, metavar="SEED", help="such as 7 or 1-1000; default: those of the release suite"
     )
     parser.add_argument("--processes", type=int, default=os.cpu_count(), help="default: one for each core")
     parser.add_argument("--tell", action="store_true", help="print the steps and commands of each history")
@@ -44,7 +42,6 @@ def main(arguments: Sequence[str] | None = None) -> int:
         choices=planted.FAULTS,
         help="plant a fault, and end at the first seed that finds it; default: its finder",
     )
-    parser.add_argument(failures.OPTION, type=Path, help=failures.HELP)
     options = parser.parse_args(arguments)
     os.environ.update(LESS_CPU)
     if options.plant:
@@ -67,7 +64,6 @@ def main(arguments: Sequence[str] | None = None) -> int:
                 print(*outcome.story, f"digest of all that Kafka has: {outcome.digest}", sep="\n")
             if outcome.fault:
                 failed.append(outcome)
-                failures.note(options.failures_to, f"seed {outcome.plan.seed}")
                 print(f"seed {outcome.plan.seed}, {outcome.plan.steps[-1:]}: {_cut(outcome.detail)}", flush=True)
                 if options.plant:
                     pool.shutdown(cancel_futures=True)

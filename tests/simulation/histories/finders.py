@@ -1,4 +1,4 @@
-"""For each planted fault, a history that finds it. Most are a few steps, so that CI can run them all."""
+"""For each planted fault, a history that finds it. Most are a few steps, so that they are quick."""
 
 from __future__ import annotations
 

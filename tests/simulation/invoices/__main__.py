@@ -15,7 +15,6 @@ from tests.simulation.histories.planted import plant
 from tests.simulation.invoices.planted import FAULTS
 from tests.simulation.invoices.rules import DEPLOYED, MODES
 from tests.simulation.invoices.team.files import TEAMS
-from tests.suite import failures
 from tests.support.environment import LESS_CPU
 
 if TYPE_CHECKING:
@@ -38,10 +37,9 @@ def _parser() -> argparse.ArgumentParser:
     shared.add_argument("--shard", default="1/1", metavar="K/N", help="run the K-th of N parts")
     shared.add_argument("--processes", type=int, default=1, help="0 for one on each core; default: 1")
     shared.add_argument("--plant", choices=FAULTS, help="take one kind of evidence out of the product")
-    shared.add_argument(failures.OPTION, type=Path, help=failures.HELP)
     parser = argparse.ArgumentParser(prog=COMMAND, description=__doc__)
     commands = parser.add_subparsers(dest="command", required=True)
-    commands.add_parser("ci", parents=[shared], help="each action inline, and some in the other modes")
+    commands.add_parser("release", parents=[shared], help="each action inline, and some in the other modes")
     for name, text in (("singles", "each action"), ("pairs", "each ordered pair of kinds of actions")):
         command = commands.add_parser(name, parents=[shared], help=text)
         command.add_argument("--mode", choices=(*MODES, *DEPLOYED), default="inline")
@@ -67,8 +65,8 @@ def _groups(options: argparse.Namespace) -> list[list[History]]:
 
     if options.command == "pairs":
         return plans.pairs(options.mode, options.seed)
-    if options.command == "ci":
-        histories = plans.of_ci()
+    if options.command == "release":
+        histories = plans.of_a_release()
     elif options.command == "singles":
         histories = plans.singles(options.mode)
     elif options.command == "seeds":
@@ -148,8 +146,6 @@ def main(arguments: Sequence[str]) -> int:
     failures_of_team = []
     for outcome in running.run(histories):
         counts[outcome.fault or _verdict(outcome)] += 1
-        if outcome.fault:
-            failures.note(options.failures_to, str(outcome.history))
         if options.log:
             with options.log.open("a", encoding="utf-8") as log:
                 log.write(f"{outcome.history}\t{_verdict(outcome)}\n")

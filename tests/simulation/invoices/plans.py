@@ -62,7 +62,7 @@ def singles(mode: str) -> list[History]:
     return [History(mode, pair) for pair in moments]
 
 
-def of_ci() -> list[History]:
+def of_a_release() -> list[History]:
     """All singles inline and of the team, those of other modes that take other ways, and those that once failed."""
     histories = {*singles("inline"), *map(team_plans.alone, team_plans.ALONE)}
     for line in (*FINDERS.values(), *_FURTHER):

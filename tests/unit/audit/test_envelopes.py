@@ -13,6 +13,7 @@ from surecount.audit.count.whole import WholeCount
 from surecount.cluster.kafka.alignment import Run
 from surecount.history.cuts.consistent_cut import Cut
 from surecount.model.config import parse
+from tests.support.examples import few_cases
 from tests.support.topics_in_memory import MINUTE, T0, MemoryReader, Topics, dump, rfc3339
 from tests.support.two_clusters import RELAY, SOURCE, Clusters, origin, write_copy
 
@@ -57,6 +58,7 @@ def both_audits(pipeline, topics, source):
     return report, running.state
 
 
+@few_cases(4)
 @pytest.mark.parametrize("is_right", [True, False])
 @pytest.mark.parametrize(
     ("field", "value", "size", "reason"),

@@ -8,6 +8,7 @@ import pytest
 from surecount.audit.subtotals import upkeep, volumes
 from surecount.audit.subtotals.id_search import IdSearch
 from surecount.cluster.flink.storage import Folder
+from tests.support.examples import few_cases
 from tests.support.stores import HOUR, RAW, id_files, offsets_in, opened, search_for, write
 
 
@@ -21,6 +22,7 @@ def store(tmp_path, monkeypatch):
     return store
 
 
+@few_cases(1)
 @pytest.mark.parametrize("seed", range(5))
 def test_a_search_finds_each_id_that_is_near_or_recent(store, seed):
     chance = np.random.default_rng(seed)

@@ -13,6 +13,7 @@ from surecount.audit.subtotals.archive import Archive, packed
 from surecount.audit.subtotals.id_rows import ID_ROW
 from surecount.audit.subtotals.id_set import IdSet
 from surecount.audit.subtotals.id_table import IdTable, id_members
+from tests.support.examples import few_cases
 
 
 def stored(rows):
@@ -32,6 +33,7 @@ def any_rows(chance, kind, size):
     return rows
 
 
+@few_cases(10)
 @pytest.mark.parametrize("kind", [ID_ROW, EVENTS], ids=["subtotal", "shelf"])
 @pytest.mark.parametrize("seed", range(40))
 def test_any_rows_come_back_whole_by_id_and_in_parts(seed, kind, monkeypatch):

@@ -9,6 +9,7 @@ from surecount.audit.count.output_columns import WindowReader
 from surecount.audit.records.plans import plan
 from surecount.history.ledger import versions
 from surecount.model.config.stored import config_of
+from tests.support.examples import few_cases, full_suite_only
 from tests.support.journaled_job import JournaledJob, use
 from tests.support.runs import a_run
 from tests.support.topics_in_memory import MINUTE, T0, dump
@@ -51,12 +52,14 @@ FAULTS = {
 MANY_OR_FEW = pytest.mark.parametrize("keys", [1, 60])
 
 
+@few_cases(1)
 @MANY_OR_FEW
 @pytest.mark.parametrize("fault", FAULTS)
 def test_a_wrong_remainder_is_found_whoever_wrote_it(keys, fault):
     assert job_of(keys, None, FAULTS[fault]).audit().difference_count
 
 
+@few_cases(1)
 @MANY_OR_FEW
 @pytest.mark.parametrize("topic", ["results", "corrections"])
 @pytest.mark.parametrize(
@@ -67,6 +70,7 @@ def test_a_missing_remainder_is_a_difference_if_the_run_writes_them(keys, topic,
     assert job_of(keys, exact_from_ms, lambda _: None, topic).audit().balanced is not is_found
 
 
+@full_suite_only
 def test_outputs_with_remainders_are_read_as_columns():
     job = job_of(60, 0)
     reader, messages = WindowReader(plan(job.pipeline.aggregate_spec())), job.topics.messages["results", 0]
@@ -75,6 +79,7 @@ def test_outputs_with_remainders_are_read_as_columns():
     assert len(group.numbers) == 60
 
 
+@few_cases(2)
 @pytest.mark.parametrize("fault", FAULTS)
 def test_a_wrong_remainder_of_an_adjustment_is_found(fault):
     job = job_of(1, 0)

@@ -14,6 +14,7 @@ from surecount.history.versions import ConfigVersion
 from surecount.model.config import parse
 from surecount.model.config.stored import config_of
 from surecount.model.spec import FOREVER
+from tests.support.examples import few_cases
 from tests.support.topics_in_memory import T0, dump
 from tests.support.two_clusters import REPLAY, Clusters, origin
 
@@ -106,6 +107,7 @@ def aged(pipeline=None):
     return ingest
 
 
+@few_cases(1)
 @pytest.mark.parametrize("seed", range(60))
 def test_any_copies_replays_restores_and_upgrades_balance(seed):
     chance, lists = random.Random(seed), seed % 2 == 0

@@ -25,7 +25,7 @@ from surecount.audit.tasks.kinds import SortIds
 from surecount.audit.tasks.planner import Planner
 from surecount.history.dropped import DUPLICATE, KEPT
 from surecount.history.stores import Folder
-from tests.support.examples import examples, full_suite_only
+from tests.support.examples import examples, few_cases, full_suite_only
 from tests.support.stores import HOUR, PIPELINE, RAW, VERSIONS, _nothing, opened
 
 FILE = 400
@@ -145,6 +145,7 @@ def said(verdict):
     return vars(verdict) | ids | {"copies_before": +Counter(verdict.copies_before)}
 
 
+@full_suite_only
 @pytest.mark.parametrize("seed", range(examples(4)))
 @pytest.mark.parametrize("begin", [0, 7 * FILE + 300])
 def test_sorted_copies_give_the_verdicts_of_the_files(tmp_path, monkeypatch, seed, begin):
@@ -181,6 +182,7 @@ def test_a_copy_is_made_once_and_again_when_its_file_is_counted_again(tmp_path):
     assert (meter.done["SortIds"], len(meter.copies())) == (1, 4)
 
 
+@few_cases(1)
 @pytest.mark.parametrize("pattern", ["*.head", "*/*", "24-*/1"])
 @pytest.mark.parametrize("loss", ["deleted", "cut", "exchanged"])
 def test_a_lost_copy_is_made_again(tmp_path, pattern, loss):
@@ -253,6 +255,7 @@ def cost_of_an_id(path, monkeypatch, rate):
     return {name: amount / len(meter.rows) for name, amount in cost.items()}
 
 
+@full_suite_only
 @pytest.mark.parametrize("rates", [(1, 10), pytest.param((1, 10, 100), marks=full_suite_only)], ids=str)
 def test_an_id_costs_the_same_at_any_rate(tmp_path, monkeypatch, rates):
     first, *others = (cost_of_an_id(tmp_path / str(rate), monkeypatch, rate) for rate in rates)

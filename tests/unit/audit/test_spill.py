@@ -7,10 +7,12 @@ import pytest
 
 from surecount.audit.scratch import spill
 from surecount.audit.scratch.narrow_rows import Narrowing
+from tests.support.examples import few_cases
 
 KIND = np.dtype([("key", np.uint64), ("number", np.int64)])
 
 
+@few_cases(4)
 @pytest.mark.parametrize("seed", range(12))
 def test_each_key_is_in_one_part_which_is_small_unless_it_has_one_key(seed, monkeypatch):
     chance = np.random.default_rng(seed)

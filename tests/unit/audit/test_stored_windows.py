@@ -14,6 +14,7 @@ from surecount.audit.subtotals.subtotal import added
 from surecount.cluster.flink.storage import Folder
 from surecount.history.versions import ConfigVersion
 from tests.support import stores
+from tests.support.examples import few_cases
 from tests.support.metered_topics import ALL_MEASURES, metered, random_events
 
 
@@ -33,6 +34,7 @@ def written_and_read(subtotal, versions, folder):
     return store.read(file, with_ids=False).windows[0], store.rules.plans(0)[0]
 
 
+@few_cases(2)
 @pytest.mark.parametrize("seed", range(20))
 def test_each_key_and_window_keeps_its_totals(seed, tmp_path):
     chance = random.Random(seed)

@@ -16,6 +16,7 @@ from surecount.audit.subtotals.file_format import File
 from surecount.audit.subtotals.id_set import IdSet
 from surecount.audit.subtotals.times import meets, times_of, united
 from surecount.model.spec import NEVER
+from tests.support.examples import few_cases
 
 PARTITIONS = [("in", 0), ("in", 1), ("other", 0)]
 
@@ -65,6 +66,7 @@ def offsets_in(ranges):
     return [(at, offset) for at, (begin, end) in ranges.items() for offset in range(begin, end)]
 
 
+@few_cases(5)
 @pytest.mark.parametrize("seed", range(100))
 def test_each_offset_is_in_one_piece_whatever_writers_have_left(seed):
     chance = random.Random(seed)

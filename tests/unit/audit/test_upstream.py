@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 from surecount.audit.books.report import Flow
 from surecount.history.cuts.consistent_cut import Cut
 from surecount.model.config import Pipeline
-from tests.support.examples import examples
+from tests.support.examples import examples, few_cases
 from tests.support.topics_in_memory import T0
 from tests.support.two_clusters import (
     BY_ID,
@@ -98,6 +98,7 @@ MUTATIONS: dict[str, tuple[str, Callable[[Clusters], None]]] = {
 }
 
 
+@few_cases(7)
 @pytest.mark.parametrize("name", MUTATIONS)
 @pytest.mark.parametrize("seed", range(3))
 def test_every_mutation_is_caught(name: str, seed: int) -> None:

@@ -20,6 +20,7 @@ from surecount.cluster.flink.storage import Folder
 from surecount.errors import DeniedError, SurecountError
 from surecount.history.versions import ConfigVersion
 from surecount.model.spec import NEVER
+from tests.support.examples import few_cases, full_suite_only
 from tests.support.stores import HOUR, PIPELINE, RAW, VERSIONS, id_files, offsets_in, opened, search_for, write
 
 NOTHING_DELETED = {RAW: 0}
@@ -74,6 +75,7 @@ def test_all_volumes_but_the_first_and_the_last_are_sealed(folder, tmp_path):
     assert [own[RAW] for own, _ in opened(folder).pieces({RAW: (15, 22)})] == [(15, 16), (16, 18), (18, 20), (20, 22)]
 
 
+@full_suite_only
 def test_a_range_and_an_id_take_as_many_requests_at_five_times_the_age(folder, monkeypatch):
     calls = counting(monkeypatch, Folder, "files", "opened", "read")
     costs = []
@@ -174,6 +176,7 @@ def test_a_lost_subfolder_is_a_gap_at_once(folder, tmp_path):
     assert gaps(opened(folder), 40) == [(18, 28)]
 
 
+@few_cases(1)
 @pytest.mark.parametrize("may_write", [True, False])
 @pytest.mark.parametrize("has_manifest", [True, False])
 def test_a_changed_byte_in_an_index_loses_nothing(folder, tmp_path, monkeypatch, may_write, has_manifest):
@@ -289,6 +292,7 @@ def test_a_store_without_volumes_keeps_its_files_and_what_has_expired(folder, mo
     assert (gaps(store, 60), store.manifest.expired) == ([(0, 4)], {RAW: 4})
 
 
+@few_cases(1)
 @pytest.mark.parametrize("seed", range(12))
 def test_writers_with_old_views_and_lost_indexes_neither_hide_nor_remove_a_record(folder, tmp_path, seed):
     chance = random.Random(seed)

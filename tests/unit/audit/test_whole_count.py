@@ -10,7 +10,7 @@ from surecount.audit.count import reading, residual_table
 from surecount.audit.count.whole import WholeCount
 from surecount.cluster.kafka.alignment import Run
 from surecount.history.versions import ConfigVersion
-from tests.support.examples import examples
+from tests.support.examples import examples, few_cases
 from tests.support.shop_topics import (
     AFTER,
     BEFORE,
@@ -54,6 +54,7 @@ def test_a_bounded_audit_expects_the_results_of_all_windows(events: list[Event],
     assert short.balanced == all(e.bad or e.minute < 2 for e in events)
 
 
+@few_cases(5)
 @pytest.mark.parametrize("name", MUTATIONS)
 @pytest.mark.parametrize("seed", range(5))
 def test_every_mutation_is_caught(name: str, seed: int) -> None:

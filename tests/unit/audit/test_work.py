@@ -19,6 +19,7 @@ from surecount.audit.records.conditions import ConditionColumn
 from surecount.audit.records.plans import AggregatePlan, plan
 from surecount.audit.subtotals.subtotal import Rows
 from tests.support.busy_topics import BEGIN, HOUR, BusyMeter
+from tests.support.examples import full_suite_only
 
 
 def spy(owner, name):
@@ -54,6 +55,7 @@ def test_the_conditions_on_a_field_share_one_look_at_its_values():
     assert [len(call.args[1]) for call in looked.call_args_list] == [200]
 
 
+@full_suite_only
 def test_more_aggregates_get_larger_batches_while_these_take_little_memory(monkeypatch):
     def batches(aggregates):
         with spy(RunningCount, "take_input") as taken:
@@ -66,6 +68,7 @@ def test_more_aggregates_get_larger_batches_while_these_take_little_memory(monke
     assert batches(16) == 6
 
 
+@full_suite_only
 def test_a_window_costs_no_call_of_its_own():
     def calls(windows):
         meter, profile = BusyMeter(2_000, aggregates=2, windows=windows), cProfile.Profile()
@@ -77,6 +80,7 @@ def test_a_window_costs_no_call_of_its_own():
     assert calls(2_000) < calls(2) + 1_000
 
 
+@full_suite_only
 def test_a_monthly_aggregate_does_not_make_the_hours_of_a_month_wait_for_their_results(monkeypatch):
     meter, waiting = BusyMeter(6_000, aggregates=1, windows=600, has_month=True), [0]
 

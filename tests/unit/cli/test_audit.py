@@ -15,6 +15,7 @@ from surecount.audit.follow.follow import Progress
 from surecount.cli import audit
 from surecount.cli.main import app
 from surecount.errors import SurecountError
+from tests.support.examples import full_suite_only
 
 PIPELINE = """
 name = "shop"
@@ -32,6 +33,7 @@ LOST = Difference("uneven", "input less outputs is 1", aggregate="a", key={"k": 
 FOUND = Progress(Status(1_000, 25), Findings((LOST,), 21, ("something",)))
 
 
+@full_suite_only
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [

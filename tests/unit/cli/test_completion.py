@@ -53,6 +53,7 @@ def test_bash_completes(home: Path, typed: str, expected: set[str]) -> None:
     assert {*run(home, "bash", "-c", _PRESS_TAB, "bash", "surecount", *typed.split(" ")).split()} == expected
 
 
+@full_suite_only
 def test_zsh_gets_commands_with_their_help(tmp_path: Path) -> None:
     """Run surecount as zsh's completion script does."""
     variables = {"_SURECOUNT_COMPLETE": "complete_zsh", "_TYPER_COMPLETE_ARGS": "surecount rej"}

@@ -6,6 +6,8 @@ import signal
 import subprocess
 import sys
 
+from tests.support.examples import full_suite_only
+
 
 def test_an_interrupt_that_an_import_drops_ends_the_process() -> None:
     program = """
@@ -22,6 +24,7 @@ print("the command goes on")
     assert (done.returncode, done.stdout, done.stderr) == (128 + signal.SIGTERM, "", "interrupted\n")
 
 
+@full_suite_only
 def test_a_signal_during_a_finalizer_ends_the_command_after_its_clean_up() -> None:
     program = """
 import signal, threading, typer, weakref

@@ -9,6 +9,8 @@ import sys
 
 import pytest
 
+from tests.support.examples import full_suite_only
+
 _PIPELINE = """
 name = "shop"
 kafka.bootstrap_servers = "127.0.0.1:{port}"
@@ -54,12 +56,14 @@ def view(tmp_path):
         yield run
 
 
+@full_suite_only
 def test_a_view_that_goes_on_is_ended_by_force_and_shows_where_it_was(view):
     done = view("drops_the_interrupt", 0.1)
     assert done.returncode == 128 + signal.SIGTERM
     assert "in drops_the_interrupt" in done.stderr and done.stderr.endswith("ended by force after 0.1 s\n")
 
 
+@full_suite_only
 def test_a_view_cleans_up_and_does_not_wait_for_clients_to_be_freed(view):
     done = view("blocks_at_exit", 40)
     assert (done.returncode, done.stderr) == (128 + signal.SIGTERM, "interrupted\n")

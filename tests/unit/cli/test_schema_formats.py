@@ -18,6 +18,7 @@ from surecount.feed.spool.run import Options, Spool
 from surecount.model.config.stored import config_of
 from surecount.model.registry.client import Client
 from surecount.model.registry.schemas import UnavailableError
+from tests.support.examples import few_cases, full_suite_only
 from tests.support.known_schemas import REGISTRY, know, order_schema
 from tests.support.order_schemas import NOW, avro_of, pipeline, some_order
 from tests.support.runs import a_run
@@ -47,6 +48,7 @@ def down(*_: object) -> None:
     raise UnavailableError("the schema registry does not answer")
 
 
+@few_cases(1)
 @pytest.mark.parametrize("kind", SCHEMAS)
 def test_cases_need_no_registry_with_a_schema_file(tmp_path: Path, kind: str) -> None:
     file, schema, case = written(tmp_path, kind), tmp_path / "sale.schema", tmp_path / "cases" / "one"
@@ -63,6 +65,7 @@ def test_cases_need_no_registry_with_a_schema_file(tmp_path: Path, kind: str) ->
         assert 'records.jsonl:1 does not fit the schema: n is "x"' in refusal("test", file, "--schema", schema)
 
 
+@full_suite_only
 def test_rejects_are_decoded_and_still_listed_without_the_registry(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:

@@ -88,6 +88,7 @@ def test_a_signal_that_does_not_wake_the_supervisor_ends_it(tmp_path):
         assert supervisor.wait(60) == -signal.SIGINT  # how Python ends after KeyboardInterrupt
 
 
+@full_suite_only
 @pytest.mark.parametrize("ending", [signal.SIGTERM, signal.SIGKILL])
 def test_no_descendant_outlives_its_part_or_the_supervisor(tmp_path, ending):
     with started(tmp_path, sys.executable, "-c", SUPERVISOR, *STUBBORN) as (supervisor, printed):

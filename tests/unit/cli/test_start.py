@@ -8,6 +8,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.examples import full_suite_only
+
 NEVER = {"pandas", "pyflink", "apache_beam"}
 DATABASES = {"sqlalchemy", "psycopg"}
 OF_SCHEMAS = {"fastavro", "google.protobuf"}
@@ -33,6 +35,7 @@ main()
 """
 
 
+@full_suite_only
 @pytest.mark.parametrize("command", UNUSED)
 def test_a_command_imports_no_heavy_library_that_it_does_not_use(tmp_path: Path, command: str) -> None:
     (tmp_path / "a.toml").write_text(PIPELINE)

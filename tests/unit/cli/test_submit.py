@@ -7,9 +7,11 @@ from pathlib import Path
 import pytest
 
 from surecount.cluster.local.spec import StackSpec, save_stack
+from tests.support.examples import full_suite_only
 from tests.support.terminal import refusal
 
 
+@full_suite_only
 @pytest.mark.parametrize(
     ("options", "message"), [("--job ingest", "its jobs: aggregate"), ("--dir elsewhere", "there is no stack in")]
 )

@@ -6,9 +6,11 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.examples import full_suite_only
 from tests.support.terminal import refusal
 
 
+@full_suite_only
 @pytest.mark.parametrize(
     ("options", "message"),
     [

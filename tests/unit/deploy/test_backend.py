@@ -1,4 +1,4 @@
-"""The build backend, where it needs no Maven. ``tests/real/rotating/install/test_wheel.py`` installs what it builds."""
+"""The build backend, where it needs no Maven. ``tests/real/install/test_wheel.py`` installs what it builds."""
 
 from __future__ import annotations
 
@@ -47,6 +47,7 @@ def _tools(folder: Path, *names: str) -> str:
     return str(folder)
 
 
+@full_suite_only
 def test_the_sdist_has_all_sources_and_nothing_built(sdist: Path) -> None:
     for folder in ("java/src", "flink-conf", "examples", "deploy/wheel", "surecount", "jobs", "udfs"):
         for file in (PROJECT / folder).rglob("*"):
@@ -76,6 +77,7 @@ def test_a_wheel_takes_no_name_but_surecount(installed: Path) -> None:
         assert (installed / "surecount" / name).is_file()
 
 
+@full_suite_only
 @pytest.mark.parametrize("call", ["get_requires_for_build_wheel()", "build_wheel('out')", "build_editable('out')"])
 @pytest.mark.parametrize(
     ("tools", "said"),
@@ -93,6 +95,7 @@ def test_a_missing_tool_is_named_in_one_sentence(
     assert done.returncode == 1 and said in sentence
 
 
+@full_suite_only
 def test_no_wheel_is_built_if_maven_fails(sdist: Path, tmp_path: Path) -> None:
     done = _hook(sdist, f"build_wheel({str(tmp_path)!r})", PATH=_tools(tmp_path, "java", "javac", "mvn"))
     assert done.returncode == 1
@@ -100,6 +103,7 @@ def test_no_wheel_is_built_if_maven_fails(sdist: Path, tmp_path: Path) -> None:
     assert not list(tmp_path.glob("*.whl"))
 
 
+@full_suite_only
 def test_make_setup_installs_without_building_the_jars(sdist: Path, tmp_path: Path) -> None:
     assert "--config-settings jars=skip" in (PROJECT / "Makefile").read_text(encoding="utf-8")
     done = _hook(sdist, f"build_editable({str(tmp_path)!r}, {{'jars': 'skip'}})", PATH="")

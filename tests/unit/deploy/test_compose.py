@@ -15,6 +15,7 @@ from surecount._util.places import PROJECT
 from surecount.cluster.local.layout import EXAMPLES
 from surecount.model import config
 from tests.support.commands import run_command
+from tests.support.examples import full_suite_only
 from tests.support.installed import needs_prometheus
 from tests.unit.deploy.test_deploy import DOCKERFILE, MONITORING, OURS, SERVICES
 
@@ -102,6 +103,7 @@ def test_prometheus_finds_the_rules(generated: Path, tmp_path: Path) -> None:
     assert re.search(r"SUCCESS: [1-9]\d+ rules found", checked.stdout), checked.stdout
 
 
+@full_suite_only
 def test_grafana_finds_the_dashboards(generated: Path) -> None:
     [provider] = yaml.safe_load((MONITORING / "grafana" / "dashboards" / "surecount.yaml").read_text())["providers"]
     folder = generated / Path(provider["options"]["path"]).relative_to("/generated")
@@ -109,6 +111,7 @@ def test_grafana_finds_the_dashboards(generated: Path) -> None:
     assert dashboards and all(dashboard["panels"] for dashboard in dashboards)
 
 
+@pytest.mark.release
 @pytest.mark.skipif(not shutil.which("docker-compose"), reason="needs docker-compose (conda-forge), but no engine")
 def test_compose_accepts_the_file() -> None:
     command = ["docker-compose", "--profile", "*", "config", "--format", "json"]

@@ -7,11 +7,13 @@ import subprocess
 import sys
 
 from surecount._util.places import PROJECT
+from tests.support.examples import full_suite_only
 
 FILE = PROJECT / "deploy" / "install.py"
 INSTALL = runpy.run_path(str(FILE))
 
 
+@full_suite_only
 def test_uv_gets_the_mirror_that_pip_would_use(tmp_path):
     conf = tmp_path / "pip.conf"
     conf.write_text(
@@ -29,6 +31,7 @@ def test_uv_gets_the_mirror_that_pip_would_use(tmp_path):
     assert passed.get("ALL_PROXY") != "unused"
 
 
+@full_suite_only
 def test_pip_takes_over_if_uv_fails(monkeypatch, capfd):
     monkeypatch.setitem(INSTALL["main"].__globals__, "_UV", PROJECT / shutil.which("false"))
     assert INSTALL["main"](["--no-index", "pytest"]) == 0

@@ -27,7 +27,7 @@ from surecount.feed.rejects.reading import REASONS
 from surecount.model.headers import RELAYED_HEADER, REPLAYED_HEADER
 from surecount.model.spec import Aggregate, EventTime, Field, SourceTopic, Spec
 from surecount.udfs.decode import Decode, DecodeAndCombine, DecodeAndIdentify
-from tests.support.examples import examples
+from tests.support.examples import examples, few_cases, full_suite_only
 from tests.support.record_batches import Output, Sent, batch, opened, process
 from tests.support.records import PIPELINE
 from tests.support.verdicts import Truth
@@ -121,6 +121,7 @@ def break_stage(monkeypatch: pytest.MonkeyPatch, stage: str, error: BaseExceptio
     monkeypatch.setattr(owner, name, broken)
 
 
+@few_cases(2)
 @pytest.mark.parametrize("stage", STAGES)
 @pytest.mark.parametrize("error", ["value", "no text"])
 def test_a_bug_in_any_stage_rejects_one_record(stage: str, error: str, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -152,6 +153,7 @@ def test_a_bug_in_any_stage_rejects_one_record(stage: str, error: str, monkeypat
     )
 
 
+@few_cases(3)
 @pytest.mark.parametrize("error", ERRORS)
 def test_any_exception_rejects_one_record(error: str, monkeypatch: pytest.MonkeyPatch) -> None:
     function = made(DecodeAndCombine)
@@ -364,6 +366,7 @@ SENT = st.builds(
 )
 
 
+@full_suite_only
 @pytest.mark.parametrize("own", OWN)
 @pytest.mark.parametrize("kind", [DecodeAndCombine, DecodeAndIdentify])
 def test_rejects_agree_with_the_audit_for_any_bytes_and_any_decode_function(own: str, kind: type[Decode]) -> None:

@@ -17,6 +17,7 @@ from surecount.model.config.windows import window_of
 from surecount.model.config.zones import zone_info, zone_names
 from surecount.model.spec import MAX_EVENT_TIME_MS, ZoneRules
 from tests.support.calendar_model import boundaries, clock_changes, months_from, ms, steps_from, tzif
+from tests.support.examples import few_cases
 
 HOUR, DAY = timedelta(hours=1), timedelta(days=1)
 ODD_ZONES = (
@@ -63,6 +64,7 @@ def check_zone(name, changes, *, share):
             check(window_of(length, name), near)
 
 
+@few_cases(1)
 @pytest.mark.parametrize("name", [*ODD_ZONES, *random.Random(40).sample(sorted(zone_names()), 4)])
 def test_windows_agree_with_zoneinfo(name):
     changes = clock_changes(zone_info(name), 1970, 2040)
@@ -125,6 +127,7 @@ def test_job_and_audit_agree_where_new_rules_take_over(rule):
         assert length == "1 h" or not same.all()
 
 
+@pytest.mark.release
 @pytest.mark.skipif(not os.environ.get("SURECOUNT_REAL_DATA"), reason="SURECOUNT_REAL_DATA names no folder")
 def test_arroyos_month_is_thirty_days():
     folder = Path(os.environ["SURECOUNT_REAL_DATA"], "arroyo")

@@ -21,7 +21,7 @@ from surecount.engine.fields.tokens import NULL, STRING, TokenColumn
 from surecount.model import config
 from surecount.model.spec import Aggregate, Condition, EventTime, Field, Spec
 from tests.support.checked_records import BAD, CHECKS, DOCUMENT, FINE, GOOD, ORDER, SPEC, record, spec
-from tests.support.examples import examples
+from tests.support.examples import examples, few_cases
 
 NOW = 1_769_904_000_000
 
@@ -30,6 +30,7 @@ def decode(values: list[bytes | None], pipeline_spec: Spec = SPEC) -> tuple[Colu
     return Decoder(pipeline_spec)(Batch(pa.array(values, pa.binary()), np.full(len(values), NOW, np.int64)))
 
 
+@few_cases(3)
 @pytest.mark.parametrize(
     ("value", "reason"),
     [*BAD.values(), *(rest for _, *rest in ORDER)],
@@ -42,6 +43,7 @@ def test_bad_records_have_their_reason(value: bytes, reason: str, neighbours: in
     assert len(columns.rows) == 2 * neighbours
 
 
+@few_cases(2)
 @pytest.mark.parametrize("name", FINE)
 @pytest.mark.parametrize("neighbours", [0, 300])
 def test_good_records_pass(name: str, neighbours: int) -> None:

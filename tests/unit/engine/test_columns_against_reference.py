@@ -18,6 +18,7 @@ from surecount.engine.fields.reasons import RejectedError
 from surecount.engine.fields.record_batches import read_batch, read_records, split
 from surecount.model import config
 from tests.support import checked_records
+from tests.support.examples import few_cases, full_suite_only
 from tests.support.records import BAD, FINE, NO_TIMES, NOW, SPEC, record
 from tests.support.scanner import CLASSES, KafkaRecord, Scanner
 
@@ -70,6 +71,7 @@ def share(found, kind="accepted"):
     return sum(one[0] == kind for one in found) / len(found)
 
 
+@full_suite_only
 def test_known_records_keep_their_verdicts(scanner):
     values = [value for value, *_ in (*BAD.values(), *FINE.values())]
     found = compared(scanner, SPEC, [KafkaRecord(value, ms) for ms in (NOW, *NO_TIMES) for value in values])
@@ -88,6 +90,7 @@ PIECES = [
 ]  # fmt: skip
 
 
+@full_suite_only
 @pytest.mark.parametrize("seed", range(3))
 def test_the_scanner_accepts_exactly_what_the_strict_parser_accepts(scanner, seed):
     chance, values = random.Random(seed), []
@@ -139,6 +142,7 @@ SUMS = [
 ]  # fmt: skip
 
 
+@few_cases(1)
 @pytest.mark.parametrize("lenient", [False, True])
 @pytest.mark.parametrize(
     "aggregate",
@@ -179,6 +183,7 @@ def time_text(chance, layout):
     return text
 
 
+@full_suite_only
 @pytest.mark.parametrize(
     "time",
     [
@@ -202,6 +207,7 @@ def test_times_as_texts_are_read_by_columns(scanner, time, monkeypatch):
     assert 0.1 < share(compared(scanner, spec_of({"event_time": {"field": "t", **time}}), records, monkeypatch)) < 1
 
 
+@few_cases(1)
 @pytest.mark.parametrize("lenient", [False, True])
 @pytest.mark.parametrize("unit", ["s", "ms", "us", "ns"])
 def test_epoch_times_in_any_unit_and_spelling(scanner, unit, lenient):
@@ -215,6 +221,7 @@ def test_epoch_times_in_any_unit_and_spelling(scanner, unit, lenient):
     assert share(compared(scanner, spec, records)) > 0.01
 
 
+@full_suite_only
 @pytest.mark.parametrize("lenient", [False, True])
 def test_filters_checks_paths_and_envelopes(scanner, lenient, monkeypatch):
     source = {

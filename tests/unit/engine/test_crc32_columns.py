@@ -10,6 +10,7 @@ import pytest
 
 from surecount.engine.fields.crc32_columns import MAX_WIDTH, ROWS_PER_BYTE
 from surecount.engine.windowing.families import checksums
+from tests.support.examples import few_cases
 
 ROWS = MAX_WIDTH * ROWS_PER_BYTE + 3
 COLUMNS = {
@@ -24,6 +25,7 @@ COLUMNS = {
 }
 
 
+@few_cases(11)
 @pytest.mark.parametrize("first", COLUMNS)
 @pytest.mark.parametrize("rows", [0, 5, ROWS - 3])
 def test_checksums_are_those_of_zlib(first, rows):

@@ -16,7 +16,7 @@ from hypothesis import strategies as st
 from surecount.engine.decoding.decode import Batch, Columns, Decoder, Rejected
 from surecount.engine.fields import reasons
 from surecount.model.spec import Aggregate, EventTime, Field, Spec
-from tests.support.examples import examples
+from tests.support.examples import examples, few_cases
 from tests.support.records import BAD, FINE, GOOD, NO_TIMES, NOW, SPEC, record
 
 
@@ -24,6 +24,7 @@ def decode(values: list[bytes | None], spec: Spec = SPEC) -> tuple[Columns, list
     return Decoder(spec)(Batch(pa.array(values, pa.binary()), np.full(len(values), NOW, np.int64)))
 
 
+@few_cases(2)
 @pytest.mark.parametrize("name", BAD)
 @pytest.mark.parametrize("neighbours", [0, 3, 600])
 def test_only_the_bad_record_of_a_batch_is_rejected(name: str, neighbours: int) -> None:
@@ -33,6 +34,7 @@ def test_only_the_bad_record_of_a_batch_is_rejected(name: str, neighbours: int) 
     assert sorted(columns.rows.tolist()) == [i for i in range(2 * neighbours + 1) if i != neighbours]
 
 
+@few_cases(4)
 @pytest.mark.parametrize("name", FINE)
 @pytest.mark.parametrize("neighbours", [0, 300])
 def test_unusual_but_valid_records_are_accepted(name: str, neighbours: int) -> None:

@@ -19,6 +19,7 @@ from surecount.engine.state.store import RecentSegments
 from surecount.engine.windowing import combine, value_hashes
 from surecount.engine.windowing.set_pages import SetPage
 from surecount.model.spec import Aggregate, EventTime, Field, Measure, Spec
+from tests.support.examples import full_suite_only
 from tests.support.window_logs import MemoryStore, WindowsOperator, shrink_pages
 
 SPEC = Spec(
@@ -52,6 +53,7 @@ def batch(values: Any, keys: Any = None, time_ms: int = 1) -> Columns:
     return Columns(np.arange(rows), np.full(rows, time_ms), fields)
 
 
+@full_suite_only
 def test_a_hot_key_with_ten_million_values_is_never_in_memory(tmp_path: Path) -> None:
     store = DiskStore(tmp_path)
     operator = WindowsOperator(SPEC, [store])
@@ -79,6 +81,7 @@ def test_a_hot_key_with_ten_million_values_is_never_in_memory(tmp_path: Path) ->
     assert [*tmp_path.iterdir()] == []
 
 
+@full_suite_only
 def test_many_keys_have_one_value_each() -> None:
     operator, keys = WindowsOperator(SPEC), np.arange(70_000)  # more than fit into two bytes
     for part in (keys[::2], keys, keys[1::2]):
@@ -88,6 +91,7 @@ def test_many_keys_have_one_value_each() -> None:
     assert all(text.endswith('"count":2,"sum":{},"distinct":{"v":1}}') for text in operator.texts)
 
 
+@full_suite_only
 def test_repeated_values_and_a_trickle_do_not_pile_up(monkeypatch: pytest.MonkeyPatch) -> None:
     shrink_pages(monkeypatch, full=17_000)
     operator, chance = WindowsOperator(SPEC), random.Random(1)
@@ -107,6 +111,7 @@ def test_a_batch_sends_each_value_once_while_values_repeat() -> None:
     assert (sent(np.arange(8_000) // 800), sent(np.arange(8_000))) == (80, 8_000)
 
 
+@full_suite_only
 def test_the_manifest_does_not_grow_with_the_closed_windows_in_the_horizon() -> None:
     operator = WindowsOperator(SPEC)
     for second in range(200):

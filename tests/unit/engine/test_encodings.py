@@ -22,6 +22,7 @@ from surecount.model import config
 from surecount.model.registry import protoc
 from surecount.model.registry.schemas import Schema
 from tests.support.decoded import accepted_alone, of_reference, outcomes
+from tests.support.examples import few_cases, full_suite_only
 from tests.support.order_schemas import (
     KEYS,
     NOW,
@@ -85,6 +86,7 @@ def as_json(order, kind):
     return order | own
 
 
+@few_cases(1)
 @both
 @pytest.mark.parametrize("more", [{}, {"check": [{"field": "quantity", "min": 0}, {"field": "tip"}]}])
 def test_an_order_has_the_columns_and_the_rejects_that_it_has_in_json(kind, more):
@@ -101,6 +103,7 @@ def test_an_order_has_the_columns_and_the_rejects_that_it_has_in_json(kind, more
     assert sum(isinstance(one, tuple) for one in expected) >= 60
 
 
+@few_cases(1)
 @both
 @pytest.mark.parametrize("number", range(len(OTHER_FIELDS)))
 def test_columns_agree_with_the_reference_on_mutated_values(kind, number, monkeypatch):
@@ -113,6 +116,7 @@ def test_columns_agree_with_the_reference_on_mutated_values(kind, number, monkey
         assert fast == reference, value
 
 
+@full_suite_only
 def test_protobuf_is_malformed_exactly_if_googles_library_says_so():
     draw, good = random.Random(3), [*map(WRITERS["protobuf"], orders(3, 60))]
     values = [mutated(draw, draw.choice(good)) for _ in range(1_000)]
@@ -130,6 +134,7 @@ def test_protobuf_is_malformed_exactly_if_googles_library_says_so():
             assert "\\" in "".join(map(str, shops)), value
 
 
+@full_suite_only
 @both
 def test_good_values_are_read_by_columns_whatever_their_neighbours_are(kind):
     draw, spec = random.Random(4), pipeline(kind, sums=SUMS[:5]).spec()
@@ -140,6 +145,7 @@ def test_good_values_are_read_by_columns_whatever_their_neighbours_are(kind):
     assert accepted_alone(spec, values) <= 50
 
 
+@full_suite_only
 @both
 def test_malformed_values_are_rejected_within_bounded_memory(kind):
     spec, values = pipeline(kind).spec(), [*malformed(kind).values()]
@@ -222,6 +228,7 @@ def test_values_without_bytes_are_limited():
     assert avro({"a": doubling}, [b""]) == ["not_avro"]
 
 
+@full_suite_only
 def test_avro_is_nested_up_to_100_deep():
     found = outcomes(pipeline("avro").spec(), [nested("avro", 98), nested("avro", 99)] * 20)
     assert [isinstance(one, tuple) for one in found] == [True, False] * 20

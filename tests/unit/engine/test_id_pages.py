@@ -43,6 +43,7 @@ def verdicts(admitted):
     return admitted.duplicate.tolist(), admitted.too_old.tolist(), admitted.differs.tolist(), admitted.oldest
 
 
+@full_suite_only
 @pytest.mark.usefixtures("small_pages")
 @pytest.mark.parametrize("seed", range(examples(16)))
 def test_without_remember_events_that_keep_their_times_get_the_verdicts_of_the_released_log(seed):
@@ -104,6 +105,7 @@ def test_with_remember_an_event_that_keeps_its_time_counts_once_whatever_changes
             assert (admitted.duplicate[row], admitted.too_old[row], admitted.differs[row]) == expected, f"step {step}"
 
 
+@full_suite_only
 @pytest.mark.usefixtures("small_pages")
 @pytest.mark.parametrize("remember", [None, REMEMBER])
 @pytest.mark.parametrize("seed", range(examples(2)))
@@ -175,6 +177,7 @@ def as_version_4(store):
     store.segments = {name: data for name, data in store.segments.items() if not name.startswith("x")}
 
 
+@full_suite_only
 @pytest.mark.usefixtures("small_pages")
 def test_an_archive_of_version_4_is_indexed_only_where_records_need_it():
     store, numbers = MeteredStore(), np.arange(4_000)
@@ -382,6 +385,7 @@ def test_a_migration_holds_no_more_than_the_old_run_that_it_reads():
     assert store.size("if") < 3.5 * count
 
 
+@full_suite_only
 def test_one_id_with_many_old_event_times_is_no_burden():
     log, times = PagedIdLog(MeteredStore(), HORIZON, 400 * DAY), np.arange(40_000) * (HORIZON + 1)
     assert not send(log, np.zeros(40_000), times, DAY).duplicate.any()

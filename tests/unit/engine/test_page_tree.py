@@ -10,6 +10,7 @@ import pytest
 
 from surecount.engine.state import page_tree
 from surecount.engine.state.page_tree import NEVER, PageTree, Root
+from tests.support.examples import few_cases
 from tests.support.window_logs import MemoryStore
 
 
@@ -72,6 +73,7 @@ class MeteredStore(MemoryStore):
         self[name] = data
 
 
+@few_cases(1)
 @pytest.mark.parametrize("seed", range(12))
 def test_the_tree_agrees_with_a_counter(seed, monkeypatch):
     for name, value in {"FULL_BYTES": 600, "SMALL_BYTES": 200, "FANOUT": 4}.items():

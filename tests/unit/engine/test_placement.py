@@ -11,6 +11,7 @@ import pytest
 from surecount.engine.state import placement
 from surecount.engine.state.placement import buckets_by_subtask, keys, subtask_of
 from surecount.model.spec import EVEN, HASHED
+from tests.support.examples import few_cases, full_suite_only
 
 SEEDS = range(20)
 
@@ -33,6 +34,7 @@ def group_of(key, key_groups):
     return min(code, 2**32 - code) % 2**31 % key_groups
 
 
+@full_suite_only
 def test_keys_never_change_because_state_is_stored_under_them():
     assert keys(HASHED, 16, 128) == tuple(range(16))
     assert keys(EVEN, 16, 128) == (
@@ -90,6 +92,7 @@ def test_a_key_is_the_least_of_its_bucket_in_its_key_group(seed):
         assert key == next(other for other in itertools.count(bucket, buckets) if group_of(other, key_groups) == group)
 
 
+@few_cases(7)
 @pytest.mark.parametrize("seed", SEEDS)
 def test_each_subtask_has_the_share_of_its_key_groups(seed):
     buckets, key_groups = layout(seed)
@@ -114,6 +117,7 @@ def test_the_counts_of_buckets_are_those_of_the_keys(seed, name):
     assert buckets_by_subtask(name, buckets, key_groups, parallelism) == [counts[index] for index in range(parallelism)]
 
 
+@full_suite_only
 def test_the_largest_layout_has_keys_that_fit_an_int32():
     largest = keys(EVEN, 4096, 32768)
     assert max(largest) < 2**31

@@ -14,6 +14,7 @@ from surecount.engine.windowing.families import Family
 from surecount.engine.windowing.result_blocks import BLOCK_BYTES, Emitted
 from surecount.engine.windowing.window_pages import WindowPage
 from surecount.model.spec import Aggregate, Field
+from tests.support.examples import full_suite_only
 
 FAMILY = Family((Aggregate("per_customer", (Field("customer", "string"),), (Field("amount", "int"),), 60_000),))
 
@@ -35,6 +36,7 @@ def test_a_result_is_written_as_the_contract_says() -> None:
     assert records(Emitted(rows, {}, np.array([7]))) == [(key, value[:-1] + ',"late_by_ms":7}')]
 
 
+@full_suite_only
 @pytest.mark.parametrize(
     ("keys", "length", "run"), [(30_000, 40, 30_000), (30_000, 40, 7), (9_000, 5, 1), (5, 1 << 20, 2)]
 )

@@ -10,7 +10,7 @@ import pytest
 from surecount.engine.windowing import result_blocks, running_totals
 from surecount.engine.windowing.running_totals import Pace, RunningTotals
 from surecount.model.spec import MEASURE_KINDS, Aggregate, Field, Measure
-from tests.support.examples import examples
+from tests.support.examples import examples, full_suite_only
 from tests.support.measures_model import expected, merged
 from tests.support.window_logs import WindowsOperator, shrink_pages
 from tests.unit.engine.test_page_tree import MeteredStore
@@ -66,6 +66,7 @@ class RunningOperator(WindowsOperator):
                 self.topic |= {key: json.loads(value)} if value else {}
 
 
+@full_suite_only
 @pytest.mark.parametrize("seed", range(examples(4)))
 def test_the_topic_has_the_open_windows_of_the_model_and_nothing_in_the_end(seed, monkeypatch):
     shrink_pages(monkeypatch, 3_000)
@@ -98,6 +99,7 @@ def test_the_topic_has_the_open_windows_of_the_model_and_nothing_in_the_end(seed
     assert merged(operator.outputs, both.aggregates) == expected(records, both.aggregates)
 
 
+@full_suite_only
 def test_a_round_writes_the_changed_keys_once_in_an_interval_and_reads_only_their_leaves(monkeypatch):
     shrink_pages(monkeypatch, 8_000)
     store, distinct = MeteredStore(), replace(HOURLY, others=(Measure("distinct", Field("v", "int")),))

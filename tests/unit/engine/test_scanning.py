@@ -11,6 +11,7 @@ from surecount.engine.decoding import verdicts
 from surecount.engine.decoding.decode import Batch, Decoder
 from surecount.engine.fields.scanning import scan
 from surecount.model import config
+from tests.support.examples import few_cases
 
 NOW_MS = 1_700_000_000_000
 VALUES = [
@@ -60,6 +61,7 @@ def decoded(spec, values, *, is_scanned):
     return dict(zip(columns.rows.tolist(), field.to_pylist(), strict=True)), {one.row: one for one in rejected}
 
 
+@few_cases(6)
 @pytest.mark.parametrize("lenient", [False, True])
 @pytest.mark.parametrize("path", [["v"], ["v", "v"], ["v", 0]], ids=str)
 @pytest.mark.parametrize("kind", TYPES, ids=lambda kind: kind["type"])

@@ -11,6 +11,7 @@ from surecount.engine.windowing.bucket_windows import BucketWindows
 from surecount.engine.windowing.combine import Combiner
 from surecount.engine.windowing.window_state import NO_WATERMARK
 from surecount.model.spec import Aggregate, EventTime, Field, Measure, Spec
+from tests.support.examples import full_suite_only
 from tests.support.window_logs import WindowsOperator
 from tests.unit.engine.test_page_tree import MeteredStore
 
@@ -38,6 +39,7 @@ def test_a_dozen_aggregates_and_many_windows_take_one_segment_and_one_merge(monk
     assert (len(operator.texts), len(merges)) == (12 * 500, 1)
 
 
+@full_suite_only
 def test_a_million_keys_of_one_window_are_in_small_values_and_close_in_steps():
     store, combine = MeteredStore(), Combiner(spec(HOURLY))
     windows = BucketWindows(spec(HOURLY), store)
@@ -52,6 +54,7 @@ def test_a_million_keys_of_one_window_are_in_small_values_and_close_in_steps():
     assert (sum(steps), max(steps) < 200_000) == (1_000_000, True)
 
 
+@full_suite_only
 def test_a_year_of_windows_closes_up_to_limits_of_similar_work():
     store, combine = MeteredStore(), Combiner(spec(HOURLY))
     windows, hours = BucketWindows(spec(HOURLY), store), np.random.default_rng(1).permutation(365 * 24)
@@ -68,6 +71,7 @@ def test_a_year_of_windows_closes_up_to_limits_of_similar_work():
     assert store.written < 2 * written
 
 
+@full_suite_only
 def test_a_batch_that_is_larger_than_a_node_is_not_one_value():
     store = MeteredStore()
     texts = replace(HOURLY, key=(Field("k", "string"),))

@@ -9,7 +9,7 @@ import pytest
 
 from surecount.engine.windowing import bucket_windows, combine
 from surecount.model.spec import Condition, Field, Measure
-from tests.support.examples import examples
+from tests.support.examples import examples, full_suite_only
 from tests.support.measures_model import milliseconds
 from tests.support.old_code import distinct_sets
 from tests.support.window_logs import ReleasedOperator, shrink_pages
@@ -61,6 +61,7 @@ def unmarked(key, text):
     return key, re.sub(r',"partial":true(,"partial_measures":{[^}]*})?', "", text)
 
 
+@full_suite_only
 @pytest.mark.parametrize("seed", range(examples(20)))
 def test_any_history_gives_the_records_of_the_released_logs(seed, monkeypatch):
     chance = random.Random(seed)

@@ -29,6 +29,7 @@ from surecount.model.spec import SourceTopic
 from surecount.udfs.decode import DecodeAndCombine
 from tests.support import record_batches
 from tests.support.decoded import accepted_alone, outcomes
+from tests.support.examples import few_cases, full_suite_only
 from tests.support.order_schemas import NOW, pipeline
 from tests.support.scanner import CLASSES, KafkaRecord, Scanner
 from tests.support.small_registry import framed, small_registry
@@ -94,6 +95,7 @@ def test_message_indexes(registry):
     assert outcomes(spec_of(registry, "protobuf"), [framed(2, value) for value in cases]) == [*cases.values()]
 
 
+@full_suite_only
 @pytest.mark.skipif(not CLASSES.exists(), reason="needs the jars: run `make setup`")
 def test_the_jvm_scans_json_behind_an_id(registry):
     registry.add(2, "JSON", "{}")
@@ -117,6 +119,7 @@ def test_a_json_pipeline_names_the_wire_format():
     assert all(hint in one.detail for hint, one in zip(hints, rejected, strict=True))
 
 
+@few_cases(6)
 @pytest.mark.parametrize(
     ("fault", "said"),
     [

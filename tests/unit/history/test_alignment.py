@@ -9,6 +9,7 @@ import pytest
 
 from surecount.history.cuts.alignment import aligned
 from surecount.history.cuts.progress import Sample
+from tests.support.examples import few_cases
 
 IN, OUT = ("in", 0), ("out", 0)
 TICKS = 8
@@ -39,6 +40,7 @@ def cut_of(samples, weights):
     return None
 
 
+@few_cases(16)
 @pytest.mark.parametrize("seed", range(20))
 @pytest.mark.parametrize(
     ("delays", "keys"),

@@ -10,6 +10,7 @@ import pytest
 from surecount.errors import SurecountError
 from surecount.history import dropped
 from surecount.history.dropped import UNKNOWN, UNREAD, DroppedList
+from tests.support.examples import full_suite_only
 
 
 class Log:
@@ -36,6 +37,7 @@ class Log:
         self.values.append(json.dumps(record))
 
 
+@full_suite_only
 @pytest.mark.parametrize("seed", range(12))
 def test_each_offset_has_its_fate_through_runs_new_partitions_and_deletion(seed, monkeypatch):
     chance, log = random.Random(seed), Log()

@@ -28,6 +28,7 @@ print(*(name for name in sys.modules if name.partition(".")[0] in ("apache_beam"
 """
 
 
+@full_suite_only
 def test_planning_imports_no_beam() -> None:
     """Plan in a new process, because other tests may have imported Beam in this one."""
     done = subprocess.run([sys.executable, "-c", _PROGRAM], capture_output=True, text=True, check=True, timeout=60)

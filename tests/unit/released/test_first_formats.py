@@ -18,6 +18,7 @@ from surecount.model import config
 from surecount.operate.lifecycle import backup
 from surecount.operate.lifecycle.restore_rules import refused_successor
 from tests.released.checkout import FIRST_FORMATS, HERE
+from tests.support.examples import few_cases
 from tests.support.terminal import invoke
 
 SAMPLES = HERE / FIRST_FORMATS
@@ -74,6 +75,7 @@ def test_the_files_of_a_stack_without_helpers_are_read() -> None:
     assert load_observed(SAMPLES / "state.json").processes["kafka-1"].pid == 8
 
 
+@few_cases(1)
 @pytest.mark.parametrize("content", [b"", b"\xff", b"[]", b'{"version": 2}', b'{"version": 1, "processes": 3}'])
 def test_no_hint_for_an_unreadable_file_of_a_stack_deletes_data(tmp_path: Path, content: bytes) -> None:
     for name, load in (("stack.json", load_stack), ("state.json", load_observed)):

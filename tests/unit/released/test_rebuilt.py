@@ -19,6 +19,7 @@ from surecount.history.stores import SUBTOTALS
 from tests.released.checkout import HERE, RELEASES
 from tests.simulation.kafka.groups import Committed
 from tests.simulation.owner import Owner
+from tests.support.examples import few_cases, full_suite_only
 
 
 class Heir(Owner):
@@ -80,6 +81,7 @@ def later_amounts(owner):
     return [(row["adjustment"]["id"].partition("-")[0], row["sum"]["amount"]) for row in later["rows"]]
 
 
+@full_suite_only
 def test_the_journal_the_statement_and_its_restated_rows_are_read(owner):
     written = [json.loads(record.value()) for record in owner.world.kafka.records("shop.journal")]
     first_of = {entry["kind"]: entry for entry in reversed(written)}
@@ -98,6 +100,7 @@ def test_the_journal_the_statement_and_its_restated_rows_are_read(owner):
     assert later_amounts(owner) == [("rebuild", 50)]
 
 
+@few_cases(1)
 def test_the_view_the_ledger_and_the_audits_of_the_second_generation_continue(owner):
     with closing(sqlite3.connect(owner.world.folder / "shop.db")) as database:
         assert database.execute("SELECT version FROM _view").fetchall() == [({"0.6.0": 7}.get(owner.release, 6),)]
@@ -117,6 +120,7 @@ def test_the_view_the_ledger_and_the_audits_of_the_second_generation_continue(ow
     assert owner.ask("audit", "--view")["balanced"]
 
 
+@few_cases(1)
 def test_voids_and_the_statement_outlive_a_mirror_and_another_rebuild(owner):
     statement = owner.statement()
     owner.mirror()

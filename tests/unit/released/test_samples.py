@@ -75,6 +75,7 @@ from tests.released.samples import kept_topic
 from tests.released.scenario import PERIOD, WITHOUT_CLUSTER
 from tests.released.scripts import id_log
 from tests.support import measures_model
+from tests.support.examples import few_cases, full_suite_only
 from tests.support.filled_view import fill
 from tests.support.terminal import invoke
 
@@ -148,6 +149,7 @@ def test_every_kind_of_ledger_entry_is_read(scenario: Scenario, pipeline: Pipeli
     assert config_of(pipeline.model_copy(update={"source": as_then})) == config_of(was)
 
 
+@few_cases(1)
 @with_ingest
 def test_the_backup_is_read_with_its_code_and_finds_its_records(scenario: Scenario, tmp_path: Path) -> None:
     folder = Folder((scenario.folder / "backup").as_uri())
@@ -167,6 +169,7 @@ def test_the_files_of_the_stack_are_read(scenario: Scenario) -> None:
     assert {process.name for process in stack.processes} == {*observed.processes} >= {"kafka-1", "taskmanager-1"}
 
 
+@few_cases(2)
 @pytest.mark.usefixtures("copy")
 def test_the_spool_has_the_events_that_it_could_not_send(scenario: Scenario) -> None:
     assert invoke("spool", "export", "--dir", "spool").encode() == scenario.lines(WAITING)
@@ -176,6 +179,7 @@ def test_the_spool_has_the_events_that_it_could_not_send(scenario: Scenario) -> 
     assert (aside.refused, aside.lost) == (1, 2)
 
 
+@few_cases(1)
 def test_the_view_answers_before_and_after_its_migration(scenario: Scenario, pipeline: Pipeline, copy: Path) -> None:
     def totals(aggregate: str) -> tuple[int, int]:
         rows = json.loads(invoke("query", FILE, aggregate, "--json"))["rows"]
@@ -189,6 +193,7 @@ def test_the_view_answers_before_and_after_its_migration(scenario: Scenario, pip
         assert database.execute("SELECT version FROM _view").fetchall() == [(7,)]
 
 
+@few_cases(2)
 @amending
 @pytest.mark.usefixtures("copy")
 def test_the_view_has_the_measures_that_adjustments_have_replaced(scenario: Scenario, pipeline: Pipeline) -> None:
@@ -325,6 +330,7 @@ def test_the_list_of_dropped_records_has_the_fate_of_each_record(scenario: Scena
         dropped.DroppedList(log, "shop.dropped").fates(("shop.in", 0), offsets)
 
 
+@full_suite_only
 @with_running
 @pytest.mark.usefixtures("copy")
 def test_running_totals_are_read_from_their_topic_and_from_the_view(scenario: Scenario, pipeline: Pipeline) -> None:
@@ -339,6 +345,7 @@ def test_running_totals_are_read_from_their_topic_and_from_the_view(scenario: Sc
     assert sum(row["sum"]["amount"] for row in rows if row.get("open")) == sum(event["amount"] for event in counted)
 
 
+@few_cases(3)
 @with_running
 @pytest.mark.parametrize("is_migrated", [False, True])
 def test_the_digests_of_the_continuous_audit_prove_the_statement(scenario: Scenario, copy: Path, is_migrated) -> None:
@@ -430,6 +437,7 @@ def test_the_headers_of_records_lead_to_their_origins(scenario: Scenario) -> Non
     assert (reasons["not_json"], reasons["missing_field"]) == (2, 2)
 
 
+@few_cases(2)
 @pytest.mark.usefixtures("copy")
 def test_commands_without_a_cluster_read_the_samples() -> None:
     for name, arguments in WITHOUT_CLUSTER.items():
@@ -496,12 +504,14 @@ NEWER: dict[str, Callable[[Path], object]] = {
 }
 
 
+@few_cases(5)
 @pytest.mark.parametrize("name", NEWER)
 def test_a_newer_format_is_refused(name: str, copy: Path) -> None:
     with pytest.raises(NewerFormatError, match="written by a newer version of surecount"):
         NEWER[name](copy)
 
 
+@few_cases(2)
 def test_a_newer_view_and_result_are_refused(scenario: Scenario, pipeline: Pipeline, copy: Path) -> None:
     with closing(sqlite3.connect(copy / "shop.db")) as database, database:
         database.execute("UPDATE _view SET version = 99")
@@ -517,6 +527,7 @@ def test_a_newer_view_and_result_are_refused(scenario: Scenario, pipeline: Pipel
         OutputReader(Truth(pipeline).plans).result(result["key"], value)
 
 
+@few_cases(4)
 @pytest.mark.parametrize("length", [9, 12, 40, -200, -20])
 def test_a_cut_audit_state_is_named_and_no_hint_deletes_it(length: int, copy: Path) -> None:
     file = copy / "audit" / "shop.state"

@@ -74,6 +74,7 @@ def test_flinks_days_with_an_offset(length, anchor, hour):
     ]  # fmt: skip
 
 
+@pytest.mark.release
 @pytest.mark.skipif(
     not os.environ.get("SURECOUNT_REAL_DATA"), reason="SURECOUNT_REAL_DATA does not name the folder of real files"
 )

@@ -26,6 +26,7 @@ from surecount.operate.amend.bounded_job import JobFailedError
 from surecount.operate.amend.counting import Counted, Request, Tally, proven, task_of
 from surecount.udfs import recount
 from tests.support import measures_model
+from tests.support.examples import few_cases, full_suite_only
 from tests.support.record_batches import Sent, batch, opened, process
 
 T0 = 1_700_000_000_000
@@ -187,6 +188,7 @@ def _small_steps(monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.setattr(f"{module}.freeze_loaded_objects", lambda _: None)
 
 
+@few_cases(1)
 @pytest.mark.parametrize("seed", range(4))
 @pytest.mark.parametrize("kind", SOURCES)
 def test_the_job_counts_like_the_model(kind: str, seed: int) -> None:
@@ -253,6 +255,7 @@ def failing_on_p(value: bytes) -> Any:
     return content
 
 
+@full_suite_only
 @pytest.mark.parametrize("kind", SOURCES)
 def test_the_job_names_each_record_on_which_it_fails(kind, monkeypatch):
     monkeypatch.setattr(failures, "_IN_A_LINE", 3)

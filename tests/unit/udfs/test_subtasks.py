@@ -9,6 +9,7 @@ import numpy as np
 import pytest
 
 from tests.simulation.flink.blocks import CORRECTIONS, RUNNING
+from tests.support.examples import few_cases, full_suite_only
 from tests.support.meter_events import START_MS, draw, pipeline
 from tests.support.meter_subtasks import Subtasks
 
@@ -24,6 +25,7 @@ def one_tick(parallelism, events=16_000):
     return job
 
 
+@few_cases(1)
 @pytest.mark.parametrize("parallelism", [1, 2, 4, 8, 16])
 def test_a_tick_has_one_element_and_one_append_for_each_bucket_and_subtasks_share_the_bytes(parallelism):
     job = one_tick(parallelism)
@@ -68,6 +70,7 @@ def written_totals(records):
     return totals
 
 
+@full_suite_only
 @pytest.mark.parametrize(("placement", "before", "after"), [("even", 4, 3), ("hashed", 2, 8)])
 def test_totals_are_exact_with_late_records_copies_from_other_senders_and_a_rescale(placement, before, after):
     chance, begin_ms = np.random.default_rng(2), FEBRUARY_MS - 12_000

@@ -17,6 +17,7 @@ from surecount.model.spec import Aggregate, EventTime, Field, Spec
 from surecount.udfs.decode import DecodeReplayed
 from surecount.udfs.rows import CLEAN, DUPLICATE, END, REJECTS
 from tests.support.blocks import read_copies, read_rejects
+from tests.support.examples import few_cases
 from tests.support.record_batches import Sent, batch, opened
 from tests.unit.engine.test_id_log import HORIZON, MemoryStore, admit
 from tests.unit.udfs import test_deduplicate
@@ -78,6 +79,7 @@ def test_a_record_that_is_no_valid_marker_is_rejected(headers: Any) -> None:
     assert ("surecount.reason", b"tombstone") in read_rejects(rows[0][1])[0].headers
 
 
+@few_cases(1)
 @pytest.mark.parametrize("seed", range(5))
 def test_void_ids_outlive_the_horizon_and_restores_and_change_nothing_else(seed: int) -> None:
     rng, store, void = random.Random(seed), MemoryStore(), set[tuple[int, int]]()

@@ -17,6 +17,7 @@ from surecount.answers.explain.search import Steps
 from surecount.answers.explain.trail import Trail
 from surecount.engine.decoding import verdicts
 from surecount.history.journal.log import Journal
+from tests.support.examples import few_cases, full_suite_only
 from tests.unit.answers.explain.world import HOUR, T0, World, measured, pipeline
 
 HOURS = 10
@@ -60,6 +61,7 @@ def answers(world: World, seed: int) -> list[object]:
     return found
 
 
+@full_suite_only
 @pytest.mark.parametrize("seed", range(6))
 def test_bundles_change_no_answer(seed, monkeypatch):
     monkeypatch.setattr("surecount.answers.explain.listing._SMALLEST_PART", 7)
@@ -115,6 +117,7 @@ def explained(world: World, judge: type[Judge] = Judge) -> dict[str, object]:
     return describe(world.pipeline, question, trail.of_question(question), limit=20)
 
 
+@few_cases(1)
 @pytest.mark.parametrize("judge", [Judge, EngineJudge])
 @pytest.mark.parametrize("ids", [False, True])
 def test_the_records_of_a_large_number_are_not_handled_one_by_one(ids, judge, monkeypatch):
@@ -131,6 +134,7 @@ def test_the_records_of_a_large_number_are_not_handled_one_by_one(ids, judge, mo
     assert 0 < len(calls) < 30
 
 
+@full_suite_only
 def test_a_record_takes_little_memory(monkeypatch):
     def peak_bytes(world):
         tracemalloc.start()

@@ -15,6 +15,7 @@ from surecount.audit.records.rules import Envelope
 from surecount.cluster.kafka.reader import NoAnswerError
 from surecount.engine.decoding.decode import Decoder
 from tests.support import order_schemas, records
+from tests.support.examples import few_cases, full_suite_only
 from tests.support.known_schemas import REGISTRY, know, order_schema
 from tests.unit import test_contract
 from tests.unit.answers.explain import test_parts
@@ -48,6 +49,7 @@ def test_on_good_and_bad_records():
     agreed(test_contract.PIPELINE, [wide, *(value for value, *_ in (records.BAD | records.FINE).values())], records.NOW)
 
 
+@full_suite_only
 @pytest.mark.parametrize("kind", order_schemas.WRITERS)
 def test_on_avro_and_protobuf(monkeypatch, kind):
     know(monkeypatch, order_schema(kind))
@@ -85,6 +87,7 @@ def test_on_keys_and_headers_and_months_of_a_zone():
     assert [(len(events), len(near)) for events, near, *_ in found] == [(1, 0), (0, 0), (0, 1), (0, 0)]
 
 
+@few_cases(1)
 @pytest.mark.parametrize("ids", [False, True])
 def test_on_a_history_with_voids_and_recounts(ids):
     def traced(judge):

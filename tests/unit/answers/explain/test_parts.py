@@ -19,6 +19,7 @@ from surecount.answers.explain.search import Search, Steps, merged, size, split,
 from surecount.cluster.kafka.needles import sift
 from surecount.errors import SurecountError
 from surecount.operate.lifecycle.explaining import Request, explained
+from tests.support.examples import full_suite_only
 from tests.unit.answers.explain.world import HOUR, NOW, T0, World, pipeline
 
 P = ("raw", 0)
@@ -180,6 +181,7 @@ def test_a_wrong_question_is_refused_before_kafka_is_asked(asked: Request, messa
         explained(pipeline(ids=False), asked, tmp_path, None)
 
 
+@full_suite_only
 def test_arrow_works_while_pandas_is_hidden_and_finds_it_later() -> None:
     program = """
 import sys, pyarrow as pa

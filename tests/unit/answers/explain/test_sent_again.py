@@ -6,6 +6,7 @@ from collections import Counter
 
 import pytest
 
+from tests.support.examples import few_cases
 from tests.unit.answers.explain.world import HOUR, T0, World
 
 
@@ -16,6 +17,7 @@ def hour_of(hour):
     ]
 
 
+@few_cases(1)
 @pytest.mark.parametrize("sent_again_after", [27, 43, 59])
 def test_the_missed_event_is_a_correction_and_all_others_are_duplicates(sent_again_after):
     world = World(ids=True, remembers=True)

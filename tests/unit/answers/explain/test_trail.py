@@ -13,6 +13,7 @@ from surecount.errors import DeniedError
 from surecount.history.journal.entries import Origin
 from surecount.history.journal.log import Journal
 from surecount.history.versions import ConfigVersion, Past
+from tests.support.examples import few_cases, full_suite_only
 from tests.unit.answers.explain.world import HOUR, T0, World, measured, pipeline
 
 both = pytest.mark.parametrize("ids", [False, True])
@@ -51,6 +52,7 @@ def eventful(seed: int, *, ids: bool) -> World:
     return world
 
 
+@few_cases(1)
 @both
 @pytest.mark.parametrize("seed", range(4))
 def test_accounts_and_totals_are_those_of_the_model(seed: int, ids: bool) -> None:
@@ -72,6 +74,7 @@ def test_accounts_and_totals_are_those_of_the_model(seed: int, ids: bool) -> Non
         assert listed == {record.origin[2:] for record in counted}
 
 
+@full_suite_only
 @both
 @pytest.mark.parametrize("is_bulk", [False, True])
 def test_few_offsets_are_read_also_for_a_late_record(ids: bool, is_bulk: bool) -> None:
@@ -225,6 +228,7 @@ def test_records_are_judged_by_the_configuration_of_their_run() -> None:
     assert proof.verdict == "adds_up"
 
 
+@full_suite_only
 def test_clean_records_are_found_although_ingest_has_reordered_them() -> None:
     world = steady(World(ids=True), 12)
     world.log.records["p.results", 0].clear()
@@ -238,6 +242,7 @@ def test_clean_records_are_found_although_ingest_has_reordered_them() -> None:
         assert world.explain("c1", T0 + hour * HOUR)["accounts"] == {"open": 20}
 
 
+@full_suite_only
 @pytest.mark.parametrize("seed", range(6))
 def test_results_are_found_if_many_windows_have_closed_at_once(seed: int) -> None:
     world, rng, hours = World(False), random.Random(seed), 150

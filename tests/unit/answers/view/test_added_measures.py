@@ -15,6 +15,7 @@ from surecount.answers.view.queries import parse
 from surecount.answers.view.store import Store
 from surecount.model.config import Pipeline
 from surecount.operate.lifecycle.query_notes import warnings
+from tests.support.examples import full_suite_only
 from tests.support.filled_view import fill, shop
 from tests.support.measured_view import NUMBERS, VALUES, ask, encoded, event, measured, output
 from tests.support.view_batches import batch_of, ends
@@ -61,6 +62,7 @@ def summary(row: dict[str, Any]) -> tuple[Any, ...]:
     return row["sum"]["n"], *values, row.get("partial_measures")
 
 
+@full_suite_only
 @pytest.mark.parametrize("seed", range(2))
 def test_an_added_measure_is_null_then_partial_then_whole(view: dict[str, str], seed: int) -> None:
     """Two views with the old file write the outputs, in any order."""
@@ -90,6 +92,7 @@ def test_an_added_measure_is_null_then_partial_then_whole(view: dict[str, str], 
     assert not any("partial" in row for row in ask(old))
 
 
+@full_suite_only
 def test_a_view_notices_the_columns_that_another_one_adds(view: dict[str, str]) -> None:
     old, new = opened(shop(view, sum=["n"])), opened(measured(view))
     write(new, OUTPUTS[1])
@@ -99,6 +102,7 @@ def test_a_view_notices_the_columns_that_another_one_adds(view: dict[str, str]) 
     assert [*map(summary, ask(measured(view)))] == [(140, *(None,) * 6)]
 
 
+@full_suite_only
 def test_a_view_with_the_old_file_keeps_both_readings_of_a_latest_value(view: dict[str, str]) -> None:
     """To it, "9.50" may be a string or a decimal. Of two with one time, the greater one depends on that."""
     old = opened(shop(view, sum=["n"]))

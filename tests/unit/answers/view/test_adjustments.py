@@ -21,6 +21,7 @@ from surecount.answers.view.totals import measures_of as shown
 from surecount.history.outputs.merging import Correction
 from surecount.model.config import Pipeline
 from tests.support.adjusted_view import CORRECTIONS, PARTITIONS, RESULTS, Life, Topics
+from tests.support.examples import few_cases, full_suite_only
 from tests.support.filled_view import shop
 from tests.support.measured_view import Event, ask, encoded, event, events, measured, measures_of, output, stamp
 
@@ -56,6 +57,7 @@ def check(pipeline: Pipeline, topics: Topics, lives: dict[Any, Life]) -> None:
     assert report.balanced, report.differences
 
 
+@few_cases(1)
 @pytest.mark.parametrize("seed", range(3))
 def test_any_order_of_reading_gives_the_model(view: dict[str, str], seed: int, monkeypatch: Any) -> None:
     monkeypatch.setattr(adjusting, "_AT_ONCE", 5)
@@ -97,6 +99,7 @@ def merged_outputs(outputs, horizon_ms):
     return adjusted.merged(corrections, horizon_ms)
 
 
+@few_cases(2)
 @pytest.mark.parametrize("seed", range(10))
 def test_outputs_are_merged_without_a_database_too(seed: int) -> None:
     chance, [aggregate] = random.Random(seed), measured({}).spec().aggregates
@@ -136,6 +139,7 @@ def test_an_adjustment_is_listed_and_booked_and_closes_no_window(view: dict[str,
     assert books == [(-1, -1, 2), (1, None, None)]
 
 
+@full_suite_only
 def test_a_recount_fills_added_measures_and_clears_marks(view: dict[str, str]) -> None:
     """The view still has the old pipeline file, and one key is null."""
     key = [{"field": "customer", "optional": True}, {"field": "shard", "type": "int"}]
@@ -196,6 +200,7 @@ def test_deleted_windows_lose_their_adjustments_and_get_no_more(view: dict[str, 
             assert [store._connection.scalar(select(func.count()).select_from(one)) for one in tables] == [1] * 4
 
 
+@full_suite_only
 def test_the_audit_finds_faults_in_adjusted_sums(tmp_path: Any) -> None:
     """An aggregate with only sums is otherwise compared by digests."""
     pipeline, topics = shop({"store": f"sqlite:///{tmp_path}/shop.db"}, sum=["n"]), Topics()

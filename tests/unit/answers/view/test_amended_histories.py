@@ -28,6 +28,7 @@ from surecount.operate.amend.adjustments import Adjustments
 from surecount.operate.amend.recount_differences import compare
 from surecount.operate.amend.totals import Written
 from tests.support.adjusted_view import CORRECTIONS, RESULTS, Topics
+from tests.support.examples import few_cases, full_suite_only
 from tests.support.journaled_job import HORIZON, JournaledJob, Sent, Window, billing, cell_of, use
 from tests.support.topics_in_memory import MINUTE, T0, rfc3339
 from tests.unit.answers.explain.world import MemoryLog
@@ -126,6 +127,7 @@ def check(job: AmendedJob, view: dict[str, str]) -> list[Any]:
     return [*rows.values()]
 
 
+@full_suite_only
 @pytest.mark.parametrize("minutes_late", [1, 5])
 def test_a_void_in_a_window_whose_late_record_has_measures_that_its_result_lacks(view: Any, minutes_late: int) -> None:
     job = AmendedJob(ingest=False, measures={"sum": ["n"]})
@@ -169,6 +171,7 @@ def played(seed: int) -> AmendedJob:
     return job
 
 
+@few_cases(1)
 @pytest.mark.parametrize("seed", range(12))
 def test_all_readers_agree_after_any_history(tmp_path: Any, seed: int) -> None:
     check(played(seed), {"store": f"sqlite:///{tmp_path}/shop.db"})

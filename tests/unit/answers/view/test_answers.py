@@ -99,6 +99,7 @@ def two(tmp_path: Path) -> Iterator[Pipeline]:
     yield shop({"store": store, "alternate": {"store": alternate}, "probe_every": "100 ms", "open_after": 1})
 
 
+@full_suite_only
 @pytest.mark.parametrize(
     ("primary_s", "alternate_s", "answers"),
     [(0, 0, "primary"), (0, None, "primary"), (60, 0, "alternate"), (None, 60, "alternate"), (60, 61, "primary")],
@@ -114,6 +115,7 @@ def test_the_current_database_answers(
     assert Answers(two).ask(parse(two, "per_customer")).as_of.store == answers
 
 
+@full_suite_only
 def test_the_primary_database_answers_again_when_it_has_caught_up(two: Pipeline) -> None:
     assert two.view.alternate is not None
     fill(two, two.view.alternate, SOME)

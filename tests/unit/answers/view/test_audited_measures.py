@@ -24,6 +24,7 @@ from surecount.errors import SurecountError
 from surecount.history.deletions.retention import NO_EVIDENCE
 from surecount.history.outputs.measures import ROLES
 from surecount.model.config import Pipeline
+from tests.support.examples import full_suite_only
 from tests.support.filled_view import fill, shop
 from tests.support.measured_view import encoded, event, events, measured, output, outputs
 
@@ -46,6 +47,7 @@ def audit(pipeline: Pipeline, values: list[bytes]) -> Report:
     return OfValues(pipeline, NO_EVIDENCE, timeout_s=1).report(partial(read_contents, "shop", "primary", pipeline.view))
 
 
+@full_suite_only
 @pytest.mark.parametrize("is_file_new", [True, False])
 def test_a_right_view_has_no_difference(view: dict[str, str], is_file_new: bool, monkeypatch: Any) -> None:
     monkeypatch.setattr(merged_rows, "_IN_MEMORY", 100)
@@ -70,6 +72,7 @@ def test_an_added_sum_is_null_where_an_output_lacks_it(view: dict[str, str]) -> 
     assert "has no sum.m in" in first.detail and "sum.m 2" in first.detail
 
 
+@full_suite_only
 def test_a_fault_in_any_column_is_found(tmp_path: Any) -> None:
     pipeline = measured({"store": f"sqlite:///{tmp_path}/shop.db"}, sum=["n"], min=["n"], max=["n"], avg=["n"])
     marks = {"partial": True, "partial_measures": {"max": ["n"], "sum": ["n"]}, "lower_bound": {"distinct": ["word"]}}

@@ -9,6 +9,7 @@ import pytest
 
 from surecount.answers.view.positions import Position
 from surecount.answers.view.store import Store
+from tests.support.examples import few_cases
 from tests.support.view_batches import CORRECTIONS, RESULTS, batch_of, ends, record, rows
 
 
@@ -35,6 +36,7 @@ def test_a_correction_is_added_to_the_result_or_comes_first(store: Store) -> Non
     assert store.positions() == {RESULTS: Position(2), CORRECTIONS: Position(1)}
 
 
+@few_cases(1)
 @pytest.mark.parametrize(
     "sums",
     [

@@ -20,6 +20,7 @@ from surecount.answers.view.records import BEFORE_START, Missing
 from surecount.answers.view.store import Store
 from surecount.history.outputs.values import ms_of
 from tests.support.adjusted_view import PARTITIONS, Life, Topics
+from tests.support.examples import full_suite_only
 from tests.support.filled_view import shop, window
 from tests.support.measured_view import ask, events, measured, stamp
 from tests.support.plain_sql import plain_sql
@@ -81,6 +82,7 @@ def void_of(result):
     return result | {"count": -result["count"], "sum": sums, "late_by_ms": 0, "adjustment": about}
 
 
+@full_suite_only
 @pytest.mark.parametrize("seed", [0])
 def test_a_load_after_each_batch_equals_a_full_copy(view, seed):
     chance = random.Random(seed)
@@ -95,6 +97,7 @@ def test_a_load_after_each_batch_equals_a_full_copy(view, seed):
         assert sql.values("SELECT count(*) FROM per_customer WHERE count = 0") != [0]
 
 
+@full_suite_only
 def test_loads_while_several_views_write_miss_nothing(view):
     topics, pipeline = history(random.Random(2)), measured(view)
 
@@ -153,6 +156,7 @@ def test_stamps_grow_while_the_clock_stands_or_goes_back(store, view, monkeypatc
     assert first < second < third
 
 
+@full_suite_only
 def test_an_emptied_row_stays_for_sql_and_counts_again_after_a_late_record(view):
     pipeline, topics, result = shop(view), Topics(), json.loads(window("ada", 0, 2, 7))
     with closing(topics.store(pipeline)) as store, plain_sql(view) as sql:
@@ -178,6 +182,7 @@ def test_an_emptied_row_stays_for_sql_and_counts_again_after_a_late_record(view)
     assert topics.audit(pipeline).balanced
 
 
+@full_suite_only
 @pytest.mark.parametrize("is_spare", [False, True], ids=["rebuild", "view --rebuild"])
 @pytest.mark.parametrize("optional", [False, True], ids=["primary key", "optional key"])
 def test_a_load_continues_through_a_rebuild(view, connect, is_spare, optional):

@@ -11,6 +11,7 @@ import pytest
 from surecount.answers.view.contents import read_contents
 from surecount.audit.proofs.view.row_keys import rows_of
 from surecount.model import config
+from tests.support.examples import full_suite_only
 from tests.support.filled_view import fill, shop, window
 
 
@@ -35,6 +36,7 @@ def test_all_three_tables_are_read_with_the_keys_and_numbers_of_the_audit(view: 
     assert contents.positions == {("shop.results", 0): 2, ("shop.corrections", 0): 1, ("shop.rejects", 0): 0}
 
 
+@full_suite_only
 @pytest.mark.parametrize(
     ("field", "values"),
     [({"type": "bool"}, [True, None, False]), ({"type": "int"}, [None, 0]), ({}, ["None", None, ""]), (None, [0])],

@@ -9,6 +9,7 @@ from surecount.answers.view.handover import RightsError
 from surecount.answers.view.layout import Generation
 from surecount.answers.view.store import Store
 from surecount.answers.view.switch_trial import check_views
+from tests.support.examples import few_cases, full_suite_only
 from tests.support.filled_view import fill, shop, window
 from tests.support.plain_sql import plain_sql
 from tests.support.view_batches import batch_of, ends
@@ -31,6 +32,7 @@ def replace_tables(database, pipeline, *outputs, is_spare):
         store.replace_main() if is_spare else store.switch()
 
 
+@full_suite_only
 @BOTH_REBUILDS
 def test_sql_views_and_foreign_keys_read_the_new_tables(view, sql, connect, is_spare):
     sql.run("""CREATE VIEW revenue AS SELECT sum(amount) FROM per_customer WHERE customer <> "nobody";
@@ -56,6 +58,7 @@ OBSTACLES = {
 }
 
 
+@few_cases(1)
 @BOTH_REBUILDS
 @pytest.mark.parametrize(("statement", "changes", "reason"), OBSTACLES.values(), ids=OBSTACLES)
 def test_what_would_break_refuses_plan_and_switch(view, sql, connect, is_spare, statement, changes, reason):

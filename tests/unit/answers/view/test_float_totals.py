@@ -20,6 +20,7 @@ from surecount.history.periods.statement import Draft, check
 from surecount.model.config import parse
 from surecount.model.config.stored import config_of
 from tests.support.adjusted_view import Topics
+from tests.support.examples import full_suite_only
 from tests.support.filled_view import shop, window
 from tests.support.journaled_job import use
 from tests.support.measured_view import ask
@@ -84,6 +85,7 @@ def rounded(weights):
     return float(total) if abs(total) < 1.79e308 else round(total)
 
 
+@full_suite_only
 @pytest.mark.parametrize(
     ("on_time", "late", "total"), [([0.1], [0.2], 0.30000000000000004), ([-1e16, 23.0, 0.301], [1e16], 23.301)]
 )
@@ -93,6 +95,7 @@ def test_a_late_record_gives_the_same_total_everywhere(view, on_time, late, tota
     assert totals == dict.fromkeys(totals, total)
 
 
+@full_suite_only
 @pytest.mark.parametrize("seed", range(6))
 def test_a_total_does_not_depend_on_lateness_keys_windows_voids_or_recounts(view, seed):
     chance = random.Random(seed)
@@ -107,6 +110,7 @@ def test_a_total_does_not_depend_on_lateness_keys_windows_voids_or_recounts(view
     assert totals == dict.fromkeys(totals, rounded(event[2] for at, event in enumerate(events) if at not in void))
 
 
+@full_suite_only
 def test_voiding_a_huge_value_of_an_open_window_brings_back_the_small_ones(view):
     job = AmendedJob(ingest=False, measures=FLOATS)
     job.send(*(use(f"e{at}", 0, 1, weight=weight) for at, weight in enumerate([1e20, 0.3, 0.1])))

@@ -11,6 +11,7 @@ import pytest
 from surecount.answers.view.answers import Answers
 from surecount.answers.view.queries import BadQueryError, parse
 from surecount.answers.view.snapshots import read_rows
+from tests.support.examples import few_cases, full_suite_only
 from tests.support.filled_view import fill, shop, window
 
 OPTIONAL = [{"field": "customer", "optional": True}, {"field": "shard", "type": "int", "optional": True}]
@@ -26,6 +27,7 @@ QUESTIONS = [
 ]
 
 
+@full_suite_only
 @pytest.mark.parametrize("nulls", [[], [None]], ids=["required", "optional"])
 def test_pages_have_the_rows_of_the_whole_answer(view, nulls):
     chance, pipeline = random.Random(3), shop(view, **({"key": OPTIONAL} if nulls else {}))
@@ -48,6 +50,7 @@ def test_pages_have_the_rows_of_the_whole_answer(view, nulls):
             assert rows == whole, question
 
 
+@few_cases(1)
 @pytest.mark.parametrize("position", [{}, [], 7, ["noon", "ada"], ["2026-01-05T00:00:00Z"]])
 def test_a_position_of_other_rows_is_refused(tmp_path, position):
     pipeline = shop({"store": f"sqlite:///{tmp_path}/shop.db"})
@@ -69,6 +72,7 @@ def steps_of_the_second_page(pipeline, question):
     return len(steps)
 
 
+@full_suite_only
 @pytest.mark.parametrize("nulls", [[], [None]], ids=["required", "optional"])
 def test_a_page_costs_the_same_with_ten_times_the_keys(tmp_path, nulls):
     pipelines = []

@@ -13,6 +13,7 @@ from surecount.answers.view.records import Shape
 from surecount.answers.view.store import FencedError, Store, check_replaceable, drop_spare
 from surecount.errors import SurecountError
 from surecount.model import config
+from tests.support.examples import full_suite_only
 from tests.support.postgres import PASSWORD, Postgres, needs_postgres
 from tests.support.view_batches import RESULTS, SHAPE, Connect, batch_of, ends, record, rows
 
@@ -51,6 +52,7 @@ def test_rebuilt_tables_replace_the_present_ones(store: Store, connect: Connect)
     assert read_progress(connect(), "shop") == ({RESULTS: Position(1)}, [])
 
 
+@full_suite_only
 def test_many_views_may_begin_at_once(connect: Connect) -> None:
     with ThreadPoolExecutor(8) as pool:
         stores = list(pool.map(lambda _: Store(connect(), "shop", {SHAPE: ["amount"]}), range(8)))

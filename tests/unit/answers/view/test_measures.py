@@ -18,6 +18,7 @@ from surecount.answers.view.queries import BadQueryError, parse
 from surecount.answers.view.records import UnreadableError, read
 from surecount.history.outputs.measures import quotient
 from surecount.model.spec import Field
+from tests.support.examples import full_suite_only
 from tests.support.filled_view import fill, get, served, shop
 from tests.support.measured_view import (
     NUMBERS,
@@ -44,6 +45,7 @@ def group_of(one: Event, group_by: list[str]) -> tuple[Any, ...]:
     return tuple(stamp(starts[name]) if name in starts else getattr(one, name) for name in names)
 
 
+@full_suite_only
 @pytest.mark.parametrize("seed", range(2))
 def test_answers_are_those_of_the_records(view: dict[str, str], seed: int) -> None:
     chance, pipeline = random.Random(seed), measured(view)
@@ -82,6 +84,7 @@ def rank(row: dict[str, Any], column: str) -> Any:
     return Fraction(value) if name in NUMBERS else value.encode() if isinstance(value, str) else value
 
 
+@full_suite_only
 def test_rows_are_sorted_by_any_measure_and_come_in_pages(view: dict[str, str]) -> None:
     chance, pipeline = random.Random(7), measured(view)
     fill(pipeline, pipeline.view, outputs(chance, events(chance, 30, hours=2)))
@@ -123,6 +126,7 @@ def test_strings_are_in_byte_order_whatever_the_locale(postgres: Postgres, monke
         assert [row["latest"]["word"] for row in ask(pipeline, group_by=group_by, order="latest.word")] == words
 
 
+@full_suite_only
 def test_floats_keep_all_their_digits(view: dict[str, str]) -> None:
     pipeline, floats = measured(view), [5e-324, 1.7976931348623157e308, 0.1, -1e-300]
     for at, value in enumerate(floats):
@@ -131,6 +135,7 @@ def test_floats_keep_all_their_digits(view: dict[str, str]) -> None:
     assert (row["min"]["x"], row["max"]["x"], row["latest"]["x"]) == (-1e-300, floats[1], floats[1])
 
 
+@full_suite_only
 def test_distinct_is_never_added_up(view: dict[str, str]) -> None:
     pipeline = measured(view)
     records = [output([event(who, hour, word="a", n=hour)]) for who, hour in (("ada", 0), ("ada", 1), ("bob", 0))]
@@ -153,6 +158,7 @@ def test_without_a_key_each_window_has_its_distinct_count(view: dict[str, str]) 
     assert [row["distinct"]["word"] for row in ask(pipeline, group_by=["day"])] == [None, 1]
 
 
+@full_suite_only
 def test_http_and_csv_have_all_measures_and_mark_a_lower_bound(view: dict[str, str]) -> None:
     pipeline, mark = measured(view), {"distinct": ["word"]}
     first = [event(n=1, price=Decimal("0.10"), word="=a", on=True), event(n=2, ms=1, word="=b")]

@@ -11,6 +11,7 @@ from surecount.answers.view.totals import measures_of
 from surecount.history.outputs.merging import Output, merge
 from surecount.history.outputs.parsing import parse, read_output
 from surecount.history.outputs.totals import Total
+from tests.support.examples import full_suite_only
 from tests.support.filled_view import fill
 from tests.support.measured_view import ask, encoded, events, measured, outputs
 
@@ -37,6 +38,7 @@ def place_of(record):
     return record["start"][:13], *record["key"].values()
 
 
+@full_suite_only
 @pytest.mark.parametrize("seed", range(4))
 def test_rows_and_groups_equal_the_merge_in_python(view, seed):
     chance, pipeline = random.Random(seed), measured(view)

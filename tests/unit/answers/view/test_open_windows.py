@@ -24,8 +24,6 @@ from tests.support.filled_view import get, served
 from tests.support.measured_view import BEGIN, ask, encoded, event, events, measured, output, stamp
 from tests.support.running import AS_OF, PARTITION, put_running
 
-pytestmark = full_suite_only
-
 
 class Shop:
     def __init__(self, view, **changed):
@@ -61,6 +59,7 @@ def shop(view):
         yield opened
 
 
+@full_suite_only
 def test_open_windows_answer_as_their_results_will_and_other_answers_do_not_change(shop):
     windows = {}
     for one in events(random.Random(1), 80):
@@ -91,6 +90,7 @@ def test_open_windows_answer_as_their_results_will_and_other_answers_do_not_chan
         assert closed == shop.ask(**question) == ask(shop.pipeline, **question)
 
 
+@full_suite_only
 @pytest.mark.parametrize("count", [1, 3])
 def test_a_void_is_taken_out_once_and_the_result_wins_in_any_order(shop, count):
     shop.run()
@@ -143,6 +143,7 @@ def test_totals_whose_results_never_come_do_not_stay(shop):
         assert sorted(customer for customer, counts in shop.follow_changes().items() if counts) == names
 
 
+@full_suite_only
 def test_the_table_follows_new_fields_null_keys_a_namesake_and_a_rebuild(shop, view):
     shop.run(output([event()]))
     new = output([event(None)], sum={"as_of": 7})
@@ -159,6 +160,7 @@ def test_the_table_follows_new_fields_null_keys_a_namesake_and_a_rebuild(shop, v
     assert len(ask(pipeline, with_open=True)) == 1
 
 
+@full_suite_only
 def test_at_least_compares_exactly_and_after_grouping(shop):
     shop.write(output([event("ada", n=10**30, x=0.3, word="a")]), output([event("bob", n=10**30, price=9)]))
     shop.run(output([event("bob", 1, n=1, word="a"), event("bob", 1, n=0, word="b")]), output([event("eve", 1)]))

@@ -13,6 +13,7 @@ from surecount.answers.view.entries import new_entry
 from surecount.answers.view.fetching import Run, halves
 from surecount.answers.view.output_columns import Unreadable, read_columns
 from surecount.answers.view.records import Total, UnreadableError, Window, read
+from tests.support.examples import few_cases, full_suite_only
 from tests.support.view_batches import RESULTS, batch_of, record
 
 ORDINARY: list[dict[str, Any]] = [
@@ -71,6 +72,7 @@ def alone(value: bytes) -> Window | None:
         return None
 
 
+@full_suite_only
 def test_columns_have_what_each_record_has_alone() -> None:
     for seed in range(400):
         values = drawn(seed, ORDINARY + OTHERS)
@@ -83,6 +85,7 @@ def test_columns_have_what_each_record_has_alone() -> None:
         assert repr(sorted(outputs)) == repr([*enumerate(map(alone, values))]), seed
 
 
+@few_cases(1)
 @pytest.mark.parametrize("by_key", [True, False])
 def test_rows_are_the_merged_totals_of_their_records(by_key: bool) -> None:
     for seed in range(200):

@@ -8,6 +8,7 @@ from decimal import Decimal
 import pytest
 
 from tests.support.adjusted_view import Topics
+from tests.support.examples import full_suite_only
 from tests.support.filled_view import shop, window
 from tests.support.measured_view import ask
 from tests.support.plain_sql import plain_sql
@@ -45,6 +46,7 @@ def test_each_table_compares_and_sorts_by_value(view):
         ]
 
 
+@full_suite_only
 def test_the_audit_checks_both_columns(view):
     pipeline, topics = shop(view, max=[TAX]), Topics()
     topics.write(taxed("ada", Decimal("9.50")))

@@ -10,6 +10,7 @@ from hypothesis import strategies as st
 
 from surecount.answers.view.queries import BadQueryError, columns, parse
 from surecount.model.spec import Aggregate, Field
+from tests.support.examples import full_suite_only
 from tests.support.filled_view import shop
 
 PIPELINE = shop({})
@@ -61,6 +62,7 @@ def test_columns_have_different_names_even_if_fields_do_not() -> None:
 NAMES = st.lists(st.from_regex(r"(key\.|sum\.){0,2}(count|x)", fullmatch=True), unique=True, max_size=5)
 
 
+@full_suite_only
 @given(NAMES, NAMES)
 @example(["key.count", "count"], [])
 def test_no_column_is_lost_or_has_the_name_of_another(key, sums):

@@ -15,6 +15,7 @@ from surecount.answers.view.batch import Batch
 from surecount.answers.view.batch_rows import windows_of
 from surecount.answers.view.entries import new_entry
 from surecount.answers.view.records import UnreadableError, add, key_text, moment, read
+from tests.support.examples import few_cases
 
 START, END = "2026-01-31T23:59:00Z", "2026-02-01T00:00:00Z"
 
@@ -119,6 +120,7 @@ def test_keys_stay_different_in_databases(one: str, other: str, fields: int) -> 
     assert "\0" not in key_text(one, fields)
 
 
+@few_cases(3)
 @pytest.mark.parametrize("fields", [1, 2, 30])
 @pytest.mark.parametrize("letter", ["x", "名", "\0", "␀"])
 def test_a_key_of_a_megabyte_fits_in_an_index(letter: str, fields: int) -> None:

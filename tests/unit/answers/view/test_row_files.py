@@ -19,6 +19,7 @@ from surecount.answers.view.sheets import cells_of, columns_of
 from surecount.answers.view.statements import Selection
 from surecount.operate.lifecycle.query_notes import warnings
 from tests.support import measured_view
+from tests.support.examples import full_suite_only
 from tests.support.filled_view import fill, shop, window
 from tests.unit.history.periods.test_statements import marked
 
@@ -40,6 +41,7 @@ def csv_of(answers, query, **how):
         return "".join(file.text()), answer
 
 
+@full_suite_only
 def test_files_and_notes_are_those_of_the_rows(view, monkeypatch):
     monkeypatch.setattr(snapshots, "_ROWS_AT_ONCE", 3)  # so that some batches have a mark, and others lack it
     chance, pipeline = random.Random(1), measured_view.measured(view)
@@ -85,6 +87,7 @@ def test_the_alternate_database_begins_the_file_again(tmp_path):
         assert "".join(file.text()) == csv_of(answers, query)[0]
 
 
+@full_suite_only
 @pytest.mark.parametrize("form", ["csv", "json"])
 def test_memory_does_not_grow_with_the_rows(form, tmp_path, monkeypatch):
     monkeypatch.setattr(snapshots, "_ROWS_AT_ONCE", 100)

@@ -17,10 +17,8 @@ from surecount.answers.view.answers import Answers
 from surecount.answers.view.openapi import document
 from surecount.errors import SurecountError
 from surecount.model.config import Pipeline
-from tests.support.examples import full_suite_only
+from tests.support.examples import few_cases, full_suite_only
 from tests.support.filled_view import SOME, fill, get, served, shop, window
-
-pytestmark = full_suite_only
 
 
 @pytest.fixture
@@ -57,6 +55,7 @@ def test_an_unchanged_answer_is_not_sent_again(pipeline: Pipeline) -> None:
         assert get(f"{url}/v1/per_customer?limit=5", headers=known).status_code == 200
 
 
+@few_cases(1)
 @pytest.mark.parametrize(
     ("path", "status", "said"),
     [
@@ -82,6 +81,7 @@ def test_only_reading(pipeline: Pipeline) -> None:
             assert requests.request(method, f"{url}/v1/per_customer", timeout=20).status_code == 405
 
 
+@full_suite_only
 def test_a_token_is_needed(view: dict[str, str], tmp_path: Path) -> None:
     token = tmp_path / "token"
     token.write_text("s3cret\n")

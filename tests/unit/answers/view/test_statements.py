@@ -14,6 +14,7 @@ from surecount.answers.view.queries import BadQueryError, parse
 from surecount.answers.view.statements import number
 from surecount.model.config import Pipeline
 from surecount.model.spec import Field
+from tests.support.examples import few_cases, full_suite_only
 from tests.support.filled_view import SOME, fill, shop, window
 
 
@@ -29,6 +30,7 @@ def ask(pipeline: Pipeline, **question: Any) -> list[dict[str, Any]]:
     return Answers(pipeline).ask(parse(pipeline, "per_customer", **question)).rows
 
 
+@full_suite_only
 @pytest.mark.parametrize(
     "question",
     [
@@ -86,6 +88,7 @@ def cursor(position: Any) -> str:
     return urlsafe_b64encode(json.dumps(position).encode()).decode()
 
 
+@few_cases(3)
 @pytest.mark.parametrize("after", [*map(cursor, FORGED), "x", "ü", "[]", cursor([START, "ada", 1, START])[:-2]])
 def test_a_forged_position_is_refused(filled: Pipeline, after: str) -> None:
     with pytest.raises(BadQueryError) as caught:
@@ -93,6 +96,7 @@ def test_a_forged_position_is_refused(filled: Pipeline, after: str) -> None:
     assert "copy `next`" in caught.value.hint
 
 
+@few_cases(2)
 @pytest.mark.parametrize("amount", ["1e999999999", "NaN", "x", [1], {}, "9" * 5_000])
 def test_a_forged_number_is_refused(filled: Pipeline, amount: Any) -> None:
     with pytest.raises(BadQueryError):
@@ -115,6 +119,7 @@ def test_fields_can_have_any_name(view: dict[str, str]) -> None:
 KEYS = ["", "a\0b", "␀0", "x" * 5_000, "=1+1", "a=b", "\u202eabc", "%s"]
 
 
+@full_suite_only
 def test_a_key_of_an_answer_can_be_asked_for(view: dict[str, str]) -> None:
     pipeline = shop(view)
     fill(pipeline, pipeline.view, [window(key, 1, 1 + at, 1) for at, key in enumerate(KEYS)])

@@ -7,6 +7,7 @@ from pathlib import Path
 from surecount.answers.view.answers import Answers
 from surecount.answers.view.contents import read_contents
 from surecount.answers.view.queries import parse
+from tests.support.examples import full_suite_only
 from tests.support.filled_view import fill, shop, window
 
 KEPT = Path(__file__).parent / "version_1"
@@ -25,6 +26,7 @@ def audited(pipeline):
         return dict(contents.rows)
 
 
+@full_suite_only
 def test_old_tables_take_null_keys(view, request):
     if "password_env" in view:
         with request.getfixturevalue("postgres").connect() as connection:

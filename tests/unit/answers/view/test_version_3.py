@@ -14,6 +14,7 @@ from surecount.answers.view.database import Database
 from surecount.answers.view.memory import memories_of
 from surecount.answers.view.queries import parse
 from surecount.answers.view.store import Store
+from tests.support.examples import few_cases, full_suite_only
 from tests.support.filled_view import fill, shop
 from tests.support.measured_view import ask, encoded
 
@@ -51,6 +52,7 @@ def read_by_all(pipeline):
     return [*read, memories_of(pipeline)]
 
 
+@few_cases(1)
 @pytest.mark.parametrize("version", AGGREGATES)
 def test_each_reader_gets_the_same_before_and_after_the_migration(view, request, version):
     load(version, view, request)
@@ -87,6 +89,7 @@ def test_a_field_keeps_the_column_reason(view, request):
     assert answers.corrections(query).rows[0]["adjustment"] == {"id": "void-1", "reason": "why"}
 
 
+@full_suite_only
 @pytest.mark.parametrize("version", [1, 2])
 def test_a_void_takes_a_window_out_of_older_tables(view, request, version):
     load(version, view, request)

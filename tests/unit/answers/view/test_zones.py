@@ -19,6 +19,7 @@ from surecount.answers.view.spans import runs, span_window
 from surecount.answers.view.store import Store
 from surecount.engine.windowing import window_bounds
 from surecount.model.config.zones import zone_info
+from tests.support.examples import few_cases, full_suite_only
 from tests.support.filled_view import fill, get, served, shop, window
 from tests.support.measured_view import ask, stamp
 
@@ -54,6 +55,7 @@ def span_of(at: datetime, unit: str, zone: str) -> str:
     return stamp(local(firsts.get(unit, day).isoformat(), zone))
 
 
+@full_suite_only
 def test_spans_are_those_of_zoneinfo(view: dict[str, str]) -> None:
     pipeline, starts = shop(view, window="15 min"), set[datetime]()
     for days in CHANGES.values():
@@ -70,6 +72,7 @@ def test_spans_are_those_of_zoneinfo(view: dict[str, str]) -> None:
             assert [(row["start"], row["count"]) for row in rows] == sorted(expected.items()), (zone, unit)
 
 
+@full_suite_only
 @pytest.mark.parametrize("zone", ["Pacific/Apia", "America/St_Johns", "Africa/Monrovia", "Australia/Lord_Howe"])
 def test_runs_have_every_span(zone: str) -> None:
     chance = random.Random(zone)
@@ -140,6 +143,7 @@ def test_a_zone_that_did_not_fit_in_the_time_of_the_stored_windows_is_refused(vi
         ask(pipeline, group_by=["day"], zone="America/Caracas")
 
 
+@few_cases(1)
 @pytest.mark.parametrize(
     ("settings", "bounds", "unit", "spans"),
     [

@@ -7,6 +7,7 @@ from pathlib import Path
 from surecount.audit.count.state import Store, status_of
 from surecount.audit.follow.follow import Follower, Progress
 from surecount.history.versions import Past
+from tests.support.examples import full_suite_only
 from tests.support.journaled_job import JournaledJob, MemoryLog, use
 from tests.support.topics_in_memory import MINUTE
 from tests.unit.audit.adjustments.test_proof import backfilled, copy
@@ -26,6 +27,7 @@ def followed(job: JournaledJob, folder: Path, after_ms: int = MINUTE) -> tuple[l
     return [one.kind for its in found for one in its.differences], [note for its in found for note in its.notes]
 
 
+@full_suite_only
 def test_entries_are_proven_once_also_across_restarts(tmp_path: Path) -> None:
     job = backfilled()
     assert followed(job, tmp_path) == ([], [])
@@ -40,6 +42,7 @@ def test_entries_are_proven_once_also_across_restarts(tmp_path: Path) -> None:
     assert status and (status.voided, status.adjustments, status.entries, status.differences) == (2, 3, 2, 0)
 
 
+@full_suite_only
 def test_a_wrong_entry_and_later_forgeries_are_each_reported_once(tmp_path: Path) -> None:
     job = backfilled()
     job.recount(forgets=["missed"])

@@ -14,6 +14,7 @@ from surecount.audit.records.plans import AggregatePlan
 from surecount.audit.records.windows import windows_of
 from surecount.audit.subtotals.count import rows_of_events
 from surecount.model.spec import Field, Measure
+from tests.support.examples import few_cases
 
 MINUTE = 60_000
 KEY, INT, FLOAT, TEXT = Field("k", "string"), Field("n", "int"), Field("x", "float"), Field("t", "string")
@@ -52,6 +53,7 @@ def shown(tally):
     return tally.count, [tally.value((measure.kind, measure.field.name)) for measure in PLAN.measures]
 
 
+@few_cases(1)
 @pytest.mark.parametrize("seed", range(10))
 def test_batches_of_rows_add_up_to_the_old_count(seed, monkeypatch):
     chance = random.Random(seed)

@@ -14,6 +14,7 @@ import pytest
 from surecount.audit.books.report import Report
 from surecount.audit.proofs.adjustments import sheets, window_count
 from surecount.history.journal.entries import Origin
+from tests.support.examples import few_cases, full_suite_only
 from tests.support.journaled_job import MEASURES, JournaledJob, Sent, use
 from tests.support.topics_in_memory import MINUTE, T0, dump, rfc3339
 
@@ -56,6 +57,7 @@ def test_a_pipeline_without_a_journal_has_the_report_of_before() -> None:
     assert job.readings == 2  # input and outputs, once
 
 
+@full_suite_only
 def test_recounts_and_voids_move_records_between_accounts() -> None:
     job = JournaledJob(ingest=False, least=2, most=50)
     job.send(use("filtered", 0, 1), use("small", 0, 3), use("rejected", 0, 60), use("large", 1, 40), use("x", 1, 9))
@@ -77,6 +79,7 @@ def test_recounts_and_voids_move_records_between_accounts() -> None:
     assert accounts() == (5, 3, -3, 2, 2, 1)
 
 
+@few_cases(1)
 @pytest.mark.parametrize("ingest", [True, False])
 @pytest.mark.parametrize("seed", range(4))
 def test_right_histories_raise_no_alarm(seed: int, ingest: bool, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -241,6 +244,7 @@ def after(command: str) -> JournaledJob:
     return job
 
 
+@few_cases(2)
 @pytest.mark.parametrize("command", COMMANDS)
 @pytest.mark.parametrize("name", [*OF_ANY_ENTRY, *OF_A_COUNT])
 def test_each_planted_fault_is_found(name: str, command: str) -> None:
@@ -288,6 +292,7 @@ def test_a_copy_that_slips_past_a_void_is_a_difference_until_it_is_settled() -> 
     assert right(job).books[0].voided == 1
 
 
+@full_suite_only
 def test_an_unsettled_window_needs_its_mark_and_is_named_once_it_is_closed() -> None:
     job = backfilled()
     job.void("e", marks=False)
@@ -313,6 +318,7 @@ OF_THE_JOB: dict[str, Callable[[JournaledJob], object]] = {
 }
 
 
+@full_suite_only
 @pytest.mark.parametrize("name", OF_THE_JOB)
 def test_a_fault_that_a_recount_has_put_right_is_a_note_but_a_later_one_is_not(name: str) -> None:
     job = backfilled()
@@ -385,6 +391,7 @@ OF_A_STATEMENT: dict[str, Callable[[JournaledJob], object]] = {
 }
 
 
+@few_cases(1)
 @pytest.mark.parametrize("name", OF_A_STATEMENT)
 def test_a_statement_equals_the_outputs_at_its_positions(name: str) -> None:
     job = backfilled()
@@ -395,6 +402,7 @@ def test_a_statement_equals_the_outputs_at_its_positions(name: str) -> None:
     assert {one.kind for one in job.audit().differences} == {"period_differs"}
 
 
+@few_cases(1)
 @pytest.mark.parametrize("topics", [["in"], ["in", "shop.clean"], ["results"], ["corrections"], []])
 def test_deleted_records_and_recovered_topics_make_an_entry_unproven(topics: list[str]) -> None:
     job = backfilled()

@@ -25,7 +25,7 @@ from surecount.errors import SurecountError
 from surecount.history.cuts.consistent_cut import Cut
 from surecount.history.versions import NO_PAST, ConfigVersion, LostAtStart, Past
 from surecount.model.config import Pipeline
-from tests.support.examples import examples, full_suite_only
+from tests.support.examples import examples, few_cases, full_suite_only
 from tests.support.shop_topics import (
     AFTER,
     BEFORE,
@@ -101,6 +101,7 @@ STEPS = st.lists(
 )
 
 
+@full_suite_only
 @settings(max_examples=examples(200), deadline=None)
 @given(STEPS, st.integers(0, 99))
 def test_a_correct_job_has_no_differences_even_if_the_audit_is_killed(steps: list[Any], seed: int) -> None:
@@ -118,6 +119,7 @@ def test_a_correct_job_has_no_differences_even_if_the_audit_is_killed(steps: lis
         assert steady.status == Status(results, 0, 0, 0, T0 + 10 * MINUTE)
 
 
+@full_suite_only
 @settings(max_examples=examples(200), deadline=None)
 @given(STEPS, st.data())
 def test_a_lost_or_doubled_output_is_found_if_the_full_audit_finds_it(steps: list[Any], data: st.DataObject) -> None:
@@ -146,6 +148,7 @@ def test_a_lost_or_doubled_output_is_found_if_the_full_audit_finds_it(steps: lis
         assert audit.status.differences == len(audit.differences)
 
 
+@few_cases(2)
 @pytest.mark.parametrize("name", sorted({*MUTATIONS} - {"results out of order"}))
 @pytest.mark.parametrize("seed", range(2))
 def test_every_mutation_is_found(name: str, seed: int) -> None:
@@ -365,6 +368,7 @@ def test_a_kill_in_the_middle_of_a_step_does_not_change_the_verdict(name: str, m
 VALID = {"ts": T0, "who": "ada", "shard": 1, "n": 7, "weight": 1.5, "price": "1"}
 
 
+@few_cases(1)
 @pytest.mark.parametrize("who", ["ada", "bob", "eve", "joe"])
 def test_a_record_that_the_job_failed_on_is_accepted_in_the_shard_of_its_key(who):
     topics = run_job(SOME_EVENTS, through=4)

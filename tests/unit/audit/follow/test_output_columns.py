@@ -17,6 +17,7 @@ from surecount.audit.measures import measures_of
 from surecount.audit.outputs.results import OutputReader
 from surecount.audit.records.truth import Truth
 from surecount.model.config import parse
+from tests.support.examples import full_suite_only
 from tests.support.topics_in_memory import MINUTE, T0, rfc3339
 
 PLANS = Truth(
@@ -107,6 +108,7 @@ def content(outputs: Outputs) -> list[Any]:
     return [sorted(found), *by_record, sorted(partial), outputs.malformed, outputs.unknown]
 
 
+@full_suite_only
 @pytest.mark.parametrize("tail", ["", ',"late_by_ms":5'], ids=["results", "corrections"])
 def test_the_batch_reader_agrees_with_the_strict_reader(tail, monkeypatch):
     keys, values = zip(*odd_records(tail), strict=True)

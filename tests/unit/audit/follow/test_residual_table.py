@@ -17,7 +17,7 @@ from surecount.audit.count.residual_table import CHECKPOINTS, ResidualTable, Ver
 from surecount.audit.records.truth import Truth
 from surecount.audit.subtotals.subtotal import Rows
 from surecount.history.deletions.retention import Reach
-from tests.support.examples import examples
+from tests.support.examples import examples, full_suite_only
 from tests.support.shop_topics import PIPELINE
 
 PLAN = Truth(PIPELINE).plans[0]
@@ -52,6 +52,7 @@ ROWS = st.lists(
 )
 
 
+@full_suite_only
 @settings(max_examples=examples(300), deadline=None)
 @given(
     st.lists(st.tuples(ROWS, st.sampled_from([1, -1])), max_size=6),

@@ -16,6 +16,7 @@ from surecount.audit.subtotals import id_table
 from surecount.audit.subtotals.id_search import IdSearch
 from surecount.errors import SurecountError
 from surecount.model.spec import FOREVER, NEVER
+from tests.support.examples import few_cases
 
 HOUR = 3_600_000
 
@@ -42,6 +43,7 @@ def found(own, search):
     return {row for rows in own.near(search) for row in rows.tolist()}
 
 
+@few_cases(1)
 @pytest.mark.parametrize("seed", range(5))
 def test_committed_ids_are_found_near_their_time_until_they_are_dropped(seed, tmp_path):
     chance, folder = np.random.default_rng(seed), tmp_path / "shop.event-ids"
@@ -136,6 +138,7 @@ def output(chance, is_plain):
     return json.dumps(members, separators=(",", ":"), ensure_ascii=False).encode()
 
 
+@few_cases(3)
 @pytest.mark.parametrize("seed", range(20))
 @pytest.mark.parametrize("is_plain", [True, False])
 def test_outputs_have_the_same_digests_together_as_one_by_one(seed, is_plain, monkeypatch):

@@ -11,6 +11,7 @@ from surecount.audit.count.state import State, Store
 from surecount.audit.measures.value_sets import ValueSets
 from surecount.audit.records.windows import Windows
 from surecount.errors import SurecountError
+from tests.support.examples import full_suite_only
 
 
 def add(sets, chance, number, end):
@@ -45,6 +46,7 @@ def dying_after(syncs):
     return fsync
 
 
+@full_suite_only
 @pytest.mark.parametrize("seed", range(5))
 def test_a_crash_at_any_step_leaves_the_sets_of_the_saved_state(seed, tmp_path, monkeypatch):
     monkeypatch.setattr(value_log, "_SPARE_BYTES", 0)
@@ -79,6 +81,7 @@ def test_a_save_writes_only_the_new_values(tmp_path):
     assert (tmp_path / "shop.state").stat().st_size < 1_000
 
 
+@full_suite_only
 def test_forgotten_values_do_not_pile_up(tmp_path):
     chance, sets = np.random.default_rng(0), ValueSets(Windows(1))
     with closing(Store(tmp_path, "shop")) as store:

@@ -17,6 +17,7 @@ from surecount.audit.count.share import Share
 from surecount.audit.follow import follow
 from surecount.history.cuts.consistent_cut import Cut
 from surecount.history.versions import Past
+from tests.support.examples import few_cases, full_suite_only
 from tests.support.metered_topics import ALL_MEASURES, AuditedJob, MeteredJob, Record, event, random_events
 from tests.support.topics_in_memory import MINUTE, T0, rfc3339
 from tests.unit.audit.follow.test_follow import Audit, audits, delete, moving
@@ -52,6 +53,7 @@ def values_kept(audit: Audit) -> int:
     return sum(len(table) for name, table in state.tables.items() if name.endswith((" members", " doubts")))
 
 
+@full_suite_only
 @pytest.mark.parametrize("seed", range(6))
 def test_any_order_lateness_batching_and_upgrade_is_proven(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     chance = random.Random(seed)
@@ -97,6 +99,7 @@ def at(ms: int) -> str:
     return rfc3339(T0).replace("Z", f".{ms}Z")
 
 
+@few_cases(3)
 @pytest.mark.parametrize(
     ("topic", "change", "mismatch"),
     [
@@ -131,6 +134,7 @@ def test_a_wrong_value_is_found_and_named(topic: str, change: Any, mismatch: tup
             assert difference.detail == str(Mismatch(**named))
 
 
+@few_cases(1)
 @pytest.mark.parametrize(
     ("topic", "offset", "change", "said"),
     [
@@ -272,6 +276,7 @@ def as_before(output: Record) -> None:
     del output["sum"]["price"]
 
 
+@few_cases(3)
 @pytest.mark.parametrize(
     ("offset", "change", "said"),
     [
@@ -334,6 +339,7 @@ def test_a_run_of_an_earlier_release_has_kept_its_sets_only_for_the_horizon(has_
     assert [*map(len, found_by_both(job, [cut]))] == [differences] * 2
 
 
+@full_suite_only
 @pytest.mark.parametrize("count", [1, 3], ids=["dropped", "doubled"])
 def test_a_wrong_correction_of_a_day_that_was_sent_again_is_found(count):
     job = MeteredJob(ONE_EACH)

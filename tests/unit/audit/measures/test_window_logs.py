@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from tests.support.audited_logs import LoggedJob, usage
-from tests.support.examples import examples
+from tests.support.examples import examples, full_suite_only
 from tests.support.metered_topics import event, random_events
 from tests.support.topics_in_memory import MINUTE, T0
 from tests.unit.audit.follow.test_follow import moving
@@ -22,6 +22,7 @@ def behind_ingest(job: LoggedJob, minute: int, *events: Any) -> None:
     job.operator.advance(T0 + minute * MINUTE - 1)
 
 
+@full_suite_only
 @pytest.mark.parametrize("seed", range(examples(4)))
 def test_distinct_behind_ingest_is_proven_with_late_and_replayed_records(seed: int) -> None:
     chance, job = random.Random(seed), LoggedJob(usage({"distinct": ["user", "n"]}, ingest=True))

@@ -22,7 +22,7 @@ from surecount.history.cuts.consistent_cut import Cut, Unread
 from surecount.history.deletions.retention import MAX_CLOCK_SKEW_MS, Evidence
 from surecount.history.versions import ConfigVersion, Moment
 from surecount.model.config import Pipeline, parse
-from tests.support.examples import examples
+from tests.support.examples import examples, full_suite_only
 from tests.support.topics_in_memory import MINUTE, T0, MemoryReader, Topics, dump, rfc3339
 
 CONTENT: dict[str, Any] = {
@@ -191,6 +191,7 @@ def trim(world: World, draw: random.Random, most: float) -> None:
             world.begin[topic_partition] = draw.randint(0, int(end * most))
 
 
+@full_suite_only
 @settings(max_examples=examples(150))
 @given(st.integers(0, 10**9), st.booleans())
 def test_deleted_records_cause_no_false_alarms(seed: int, with_ledger: bool) -> None:
@@ -207,6 +208,7 @@ def test_deleted_records_cause_no_false_alarms(seed: int, with_ledger: bool) -> 
         assert books.records_in == sum(end - begin for begin, end in world.cut().sources.values())
 
 
+@full_suite_only
 @settings(max_examples=examples(150))
 @example(1972, "one more")
 @given(st.integers(0, 10**9), st.sampled_from(["lost", "one more", "one less", "sum", "doubled"]))

@@ -6,12 +6,14 @@ from collections.abc import Callable
 
 import pytest
 
+from tests.support.examples import few_cases
 from tests.support.shop_topics import SOME_EVENTS, Event, Shop, edit, give_up, header, run_job
 from tests.support.topics_in_memory import T0, dump
 
 COUNTABLE = dump({"ts": T0, "who": "ada", "shard": 1, "n": 7, "weight": 1.5, "price": "1.25"})
 
 
+@few_cases(1)
 @pytest.mark.parametrize("reason", [b"internal_error", b"decode_failed", b"out_of_memory"])
 @pytest.mark.parametrize(
     ("value", "verdict"), [(COUNTABLE, "audit: valid"), (b"{", "audit: not_json"), (b"", "audit: empty")], ids=repr

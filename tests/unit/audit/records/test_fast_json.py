@@ -8,7 +8,7 @@ import pytest
 
 from surecount.model.config import parse
 from tests.support.audited_records import GOOD, NOW, pipeline, text
-from tests.support.examples import examples
+from tests.support.examples import examples, full_suite_only
 from tests.support.usage_events import varied_events
 from tests.support.verdicts import Truth
 
@@ -27,6 +27,7 @@ def some_record(draw):
     return (draw.choice([",", " , ", ",,"]).join([value[:-1].decode(), *more]) + "}").encode()
 
 
+@full_suite_only
 @pytest.mark.parametrize("lenient", [False, True])
 def test_the_fast_path_agrees_with_the_rules(lenient):
     """Batches are small, as a column whose values have one type takes a shortcut."""

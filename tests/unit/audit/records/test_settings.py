@@ -14,6 +14,7 @@ from surecount.audit.records.rules import FILTERED, Envelope, Row
 from surecount.engine.decoding.decode import Batch, Decoder
 from surecount.engine.fields.envelopes import Envelopes
 from surecount.model.config import parse
+from tests.support.examples import few_cases
 from tests.support.verdicts import Truth
 
 NOW = 1_790_000_000_000
@@ -112,6 +113,7 @@ def verdicts_of_job(truth, values, envelopes):
     return [found[row] for row in range(len(values))]
 
 
+@few_cases(1)
 @pytest.mark.parametrize(("lenient", "rounding"), [(False, "half-even"), (True, "half-up")])
 @pytest.mark.parametrize("name", TIMES)
 def test_job_and_readers_agree(name, lenient, rounding):

@@ -8,8 +8,10 @@ import pytest
 
 from surecount.audit.records.text_times import TextTimes
 from surecount.model.spec import EventTime
+from tests.support.examples import few_cases
 
 
+@few_cases(2)
 @pytest.mark.parametrize(
     ("unit", "usual"),
     [

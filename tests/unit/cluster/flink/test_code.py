@@ -114,6 +114,7 @@ def decode(value):
 """
 
 
+@full_suite_only
 def test_a_users_modules_with_the_names_of_ours_are_found_by_commands(tmp_path: Path) -> None:
     file, _ = templates.write(tmp_path, "metrics")
     file.write_text(file.read_text().replace("# decode =", "decode ="))

@@ -11,7 +11,7 @@ from surecount.cluster.flink import keystores
 from surecount.cluster.flink.rest_tls import RestTls
 from surecount.cluster.local.prerequisites import find_java
 from surecount.errors import SurecountError
-from tests.support.examples import full_suite_only
+from tests.support.examples import few_cases, full_suite_only
 
 _SIGN = """
 import java.io.File;
@@ -56,6 +56,7 @@ def test_without_files_the_usual_authorities_are_trusted_and_no_certificate_is_s
     assert [file.name for file in tmp_path.iterdir()] == ["truststore.p12"]
 
 
+@few_cases(1)
 @pytest.mark.parametrize(
     ("files", "why"),
     [

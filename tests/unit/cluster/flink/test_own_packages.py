@@ -14,6 +14,7 @@ from surecount._util.places import PROJECT
 from surecount._util.shared_names import PACKAGES
 from surecount._util.user_modules import root_of
 from surecount.cluster.flink.code import program
+from tests.support.examples import full_suite_only
 from tests.support.projects import DECODE, package, write_packages
 
 PIPELINE = f"""
@@ -43,6 +44,7 @@ def python(text: str, cwd: Path, *path: Path) -> str:
     return done.stdout
 
 
+@full_suite_only
 @pytest.mark.parametrize("place", ["beside", "cwd", "path"])
 def test_commands_find_the_packages_and_ship_them(tmp_path: Path, place: str) -> None:
     for name in ("beside", "cwd", "path"):
@@ -67,6 +69,7 @@ package_for(Path({str(tmp_path / "code")!r}), file, pipeline)
     assert all((tmp_path / "code" / name).read_bytes() == (tmp_path / place / name).read_bytes() for name in theirs)
 
 
+@full_suite_only
 def test_jobs_and_workers_load_our_modules_beside_the_users_of_the_same_names(tmp_path: Path) -> None:
     write_packages(tmp_path)
     code = tmp_path / "code"
@@ -93,6 +96,7 @@ def test_a_checkout_gives_way_to_packages_later_on_the_path(tmp_path: Path, has_
     assert python(text, tmp_path, PROJECT, tmp_path) == "True theirs\n"
 
 
+@full_suite_only
 def test_a_function_in_our_own_udfs_is_found_and_is_in_no_digest(tmp_path: Path) -> None:
     """`surecount new` puts it there in a checkout, and the guide says so for an image."""
     checkout, empty = tmp_path / "checkout", tmp_path / "empty"

@@ -10,6 +10,7 @@ from surecount.cluster.flink import code, requirements
 from surecount.errors import SurecountError
 from surecount.history.evidence.rules import Rules
 from surecount.model import config, loaded_code
+from tests.support.examples import few_cases
 from tests.support.wheels import install
 
 PINNED = "rate_card==1.0\nrate_base==2.0\n"
@@ -47,6 +48,7 @@ def test_pinned_packages_are_accepted(file: Path, text: str) -> None:
     requirements.check(file)
 
 
+@few_cases(1)
 @pytest.mark.parametrize(
     ("text", "message"),
     [

@@ -1,4 +1,4 @@
-"""S3's URIs and settings. tests/real/rotating/s3/test_s3_folders.py uses them on a server."""
+"""S3's URIs and settings. tests/real/s3/test_s3_folders.py uses them on a server."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Tokens from `kafka.security.token_command`. tests/real/rotating/company/test_oauth.py logs in with them."""
+"""Tokens from `kafka.security.token_command`. tests/real/company/test_oauth.py logs in with them."""
 
 import json
 import shutil

@@ -14,9 +14,6 @@ import pytest
 
 from surecount._util.waiting import wait_until
 from surecount.cluster.local import fork_server
-from tests.support.examples import full_suite_only
-
-pytestmark = full_suite_only
 
 FILE = fork_server.__file__
 MARK = "json.tool"

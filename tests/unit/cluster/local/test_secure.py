@@ -13,9 +13,6 @@ from surecount.cluster.local import kafka, secure
 from surecount.cluster.local.layout import Layout
 from surecount.cluster.local.spec import StackSpec
 from surecount.errors import SurecountError
-from tests.support.examples import full_suite_only
-
-pytestmark = full_suite_only
 
 NODES = [kafka.Node(number, 9090 + number, 19090 + number, broker_port=29090 + number) for number in (1, 2, 3)]
 STACK = StackSpec("id", 2, (9091, 9092, 9093), (), secure=True)

@@ -20,8 +20,6 @@ from surecount.cluster.local.spec import ProcessSpec, StackSpec, load_observed, 
 from surecount.cluster.local.stack import Stack
 from tests.support.examples import full_suite_only
 
-pytestmark = full_suite_only
-
 # Starts a child, as a TaskManager starts Python workers, and goes on.
 PARENT = "sleep 1000 & exec sleep 1000"
 Start = Callable[..., Stack]
@@ -62,6 +60,7 @@ def test_a_killed_process_is_restarted_and_its_children_are_reaped(start: Start)
     assert observed.processes["taskmanager-1"].exit_code == -signal.SIGKILL
 
 
+@full_suite_only
 def test_a_helper_and_its_socket_outlive_a_restart(start: Start) -> None:
     stack = start({"taskmanager-1": "exec sleep 1000"}, ("sleep", "1000"))
     scratch = Layout(stack.directory).scratch("taskmanager-1")
@@ -84,6 +83,7 @@ def test_a_helper_and_its_socket_outlive_a_restart(start: Start) -> None:
     wait_until(lambda: stack.children("taskmanager-1"), 10, "a new helper")
 
 
+@full_suite_only
 def test_a_child_that_left_the_process_group_is_reaped_too(start: Start) -> None:
     stack = start({"taskmanager-1": "setsid sleep 1000 & exec sleep 1000"})
 
@@ -101,6 +101,7 @@ def test_a_child_that_left_the_process_group_is_reaped_too(start: Start) -> None
     wait_until(lambda: not pids() & old, 10, "the old processes to be gone", seen=pids)
 
 
+@full_suite_only
 def test_processes_are_stopped_in_order_and_can_shut_down(start: Start) -> None:
     stack = start(
         {
@@ -114,6 +115,7 @@ def test_processes_are_stopped_in_order_and_can_shut_down(start: Start) -> None:
     assert order == ["taskmanager-1", "jobmanager-1", "zookeeper", "kafka-1"]
 
 
+@full_suite_only
 def test_an_owned_stack_stops_with_its_owner(tmp_path: Path) -> None:
     folder = tmp_path / "stack"
     Layout(folder).logs.mkdir(parents=True)
@@ -155,12 +157,14 @@ def test_down_stops_all_processes_after_the_supervisor_was_killed(start: Start) 
     assert processes.find(stack.directory) == []
 
 
+@full_suite_only
 def test_all_processes_stop_when_the_folder_is_removed(start: Start) -> None:
     stack = start({"kafka-1": PARENT})
     shutil.rmtree(stack.directory)
     wait_until(lambda: not processes.find(stack.directory), 20, "an empty stack", seen=stack.processes)
 
 
+@full_suite_only
 def test_a_process_that_dies_at_once_is_restarted_again_and_again(start: Start) -> None:
     stack = start({"jobmanager": "exit 3"})
     state_file = Layout(stack.directory).state_file
@@ -172,6 +176,7 @@ def test_a_process_that_dies_at_once_is_restarted_again_and_again(start: Start) 
     wait_until(lambda: restarts() >= 2, 10, "two restarts", seen=restarts)
 
 
+@full_suite_only
 def test_processes_outside_the_stack_are_not_stopped(start: Start, tmp_path: Path) -> None:
     stack = start({"kafka-1": "exec sleep 1000"})
     other = processes.stack_environment(tmp_path / "other", "kafka-1")

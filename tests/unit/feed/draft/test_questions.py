@@ -16,6 +16,7 @@ from surecount.feed.draft import sample, text
 from surecount.feed.draft.guess import guess
 from surecount.feed.draft.wishes import Wishes
 from surecount.feed.send.reading import Reading
+from tests.support.examples import few_cases
 
 BERLIN, NEW_YORK = "Europe/Berlin", "America/New_York"
 
@@ -115,6 +116,7 @@ def test_connects_timestamp_in_a_row_of_debezium_is_a_local_time(rows, logical, 
     assert by_start(rows(pack(plain.getvalue()), zone=NEW_YORK)) == {"2022-02-01T05": 9}
 
 
+@few_cases(1)
 @pytest.mark.parametrize(
     "layout",
     ["2021-11-07 01:30:00 {}", "2021-11-07T01:30:00.5 {}", "Sun Nov 07 01:30:00 {} 2021", "7 Nov 2021 1:30 AM {}"],

@@ -19,6 +19,7 @@ from surecount.feed.generator.layout import Layout
 from surecount.feed.generator.options import Options
 from surecount.feed.generator.plan import plan
 from surecount.model import config, spec
+from tests.support.examples import few_cases
 
 NOW = 1_900_000_000_000
 YEAR_MS = 365 * 86_400_000
@@ -191,6 +192,7 @@ CASES: list[Any] = [
 ]
 
 
+@few_cases(36)
 @pytest.mark.parametrize(("shape", "kind"), CASES)
 def test_each_kind_breaks_its_rule(shape: str, kind: bad.Kind) -> None:
     made, shop = layout(*SHAPES[shape], **SOURCES.get(shape, {}))
@@ -203,6 +205,7 @@ def test_each_kind_breaks_its_rule(shape: str, kind: bad.Kind) -> None:
         assert decoded(spoiled, shop.spec(), ms) == kind.reason
 
 
+@few_cases(3)
 @pytest.mark.parametrize("shape", SHAPES)
 def test_every_event_is_accepted(shape: str) -> None:
     made, shop = layout(*SHAPES[shape], **SOURCES.get(shape, {}))

@@ -16,6 +16,7 @@ from surecount.feed.generator.options import Options
 from surecount.feed.generator.rows import Batches
 from surecount.feed.generator.stream import stream
 from surecount.model.registry.schemas import Schema
+from tests.support.examples import few_cases
 from tests.support.known_schemas import REGISTRY, know, order_schema
 from tests.support.order_schemas import NOW, pipeline
 from tests.support.verdicts import Truth
@@ -29,6 +30,7 @@ SUMS = [
 ]
 
 
+@few_cases(1)
 @pytest.mark.parametrize("unit", ["ms", "rfc3339"])
 @pytest.mark.parametrize("kind", ["avro", "protobuf", "json-schema"])
 def test_events_mean_what_their_json_means(monkeypatch: pytest.MonkeyPatch, kind: str, unit: str) -> None:

@@ -19,6 +19,7 @@ from surecount.feed.rejects.reading import Reject, no_progress
 from surecount.history.log import KafkaLog
 from surecount.model.config import parse
 from surecount.model.spec import NEVER
+from tests.support.examples import full_suite_only
 from tests.support.rejects import reject
 from tests.support.topics_in_memory import T0, MemoryReader, Topics
 
@@ -125,6 +126,7 @@ def test_a_failing_temporary_file_is_a_clear_error():
         raise sqlite3.OperationalError("disk is full")
 
 
+@full_suite_only
 @pytest.mark.usefixtures("kafka")
 def test_rejects_are_not_kept_in_memory(monkeypatch):
     monkeypatch.setattr(duplicates, "_PART_BYTES", 200_000)

@@ -21,7 +21,7 @@ from surecount.feed.send.forms import Expected, detected
 from surecount.feed.send.lines import opened
 from surecount.feed.send.reading import LONGEST, Reading
 from surecount.feed.send.sources import checked
-from tests.support.examples import examples
+from tests.support.examples import examples, few_cases, full_suite_only
 
 TEXTS = [
     "ada",
@@ -148,6 +148,7 @@ def test_the_quick_check_of_quotes_accepts_only_rows_that_the_full_one_does(monk
     assert [table_columns._whole_rows(block, layout) for block in accepted] == accepted
 
 
+@full_suite_only
 def test_no_batch_of_parquet_brings_the_ids_of_the_batches_before_it(monkeypatch):
     sizes, batches = [], parquet._RowGroup._batches
 
@@ -168,6 +169,7 @@ def no_file():
     raise OSError("read-only file system")
 
 
+@few_cases(1)
 @pytest.mark.parametrize(
     ("module", "name", "value", "conversions"),
     [

@@ -26,7 +26,7 @@ from surecount.feed.send.forms import Expected
 from surecount.feed.send.lines import Input, Position, opened
 from surecount.feed.send.reading import LONGEST, Reading
 from surecount.feed.send.sources import checked
-from tests.support.examples import examples, full_suite_only
+from tests.support.examples import examples, few_cases, full_suite_only
 
 TS = Expected(field=("ts",))
 ROWS = [{"ts": "2024-03-01 10:00:00", "k": "Zoë", "v": "1.10"}, {"ts": "2024-03-02 11:00:00", "k": "b", "v": None}]
@@ -93,6 +93,7 @@ PACKINGS = {
 }
 
 
+@few_cases(6)
 @pytest.mark.parametrize("form", TEXTS)
 def test_each_form_gives_the_same_records_in_each_encoding(records, form):
     for encoding in ("utf-8", "utf-16-le", "utf-16-be", "utf-32-le", "utf-32-be"):
@@ -102,6 +103,7 @@ def test_each_form_gives_the_same_records_in_each_encoding(records, form):
     assert records(TEXTS[form]) == ROWS
 
 
+@few_cases(24)
 @pytest.mark.parametrize("encoding", ["utf-16-le", "utf-16-be", "utf-32-le", "utf-32-be", "cp1252"])
 @pytest.mark.parametrize("form", sorted(TEXTS.keys() - {"joined files"}))
 def test_another_encoding_without_a_mark_is_refused_until_it_is_named(records, form, encoding):
@@ -199,6 +201,7 @@ def test_options_and_special_files(records, content, options, wanted):
     assert records(content, **options) == wanted
 
 
+@few_cases(1)
 @pytest.mark.parametrize(
     ("content", "cause"),
     [
@@ -317,6 +320,7 @@ def test_a_table_gives_the_cells_that_were_written(tmp_path_factory, rows, delim
             assert [[*json.loads(line).values()] for line in source.input.lines(LONGEST) if line] == written
 
 
+@full_suite_only
 def test_a_converted_file_is_resumed_from_every_position_and_only_with_its_options(tmp_path):
     path = tmp_path / "input.csv.gz"
     content = f"Title\n{HEADER}{FIRST * 2_000}\n{SECOND.rstrip()}NA\n{FIRST}"
@@ -358,6 +362,7 @@ def test_standard_input_is_read_like_a_file(form):
             assert [json.loads(next(found)) for _ in ROWS] == ROWS
 
 
+@full_suite_only
 @pytest.mark.parametrize("start", ['{"ts":1}\n{"a":"', '[{"a":"', 'a,b\n1,2\n1,2\n1,"', "a,b\n1,2\n1,2\n1,"])
 def test_a_record_without_an_end_is_refused_early(lines, monkeypatch, start):
     for module in (unpack, documents, tables, text_lines):

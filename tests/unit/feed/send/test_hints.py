@@ -28,6 +28,7 @@ from surecount.feed.send.lines import opened
 from surecount.feed.send.reading import Reading
 from surecount.feed.send.sources import form_of
 from surecount.model import config
+from tests.support.examples import few_cases, full_suite_only
 
 MARCH = "2022-03-01T00:00:00Z"
 SENT_MS, MONTH_OF_SENDING = 1_767_312_000_000, "2026-01-01T00:00:00Z"
@@ -218,6 +219,7 @@ def followed(name):
         return steps, billed(Path(folder), case.content, "export.txt", *options)
 
 
+@few_cases(2)
 @pytest.mark.parametrize("name", HINTS)
 def test_following_the_hints_gives_the_right_sum(name):
     total, outcome = Case(*HINTS[name]).total, followed(name)[1]
@@ -249,6 +251,7 @@ ELSEWHERE = {
 }
 
 
+@full_suite_only
 def test_each_option_in_each_hint_is_followed():
     steps = [step for name in HINTS for step in followed(name)[0]]
     hints = [(text, option) for text, option in texts_with_options() if not text.startswith((*ELSEWHERE,))]
@@ -264,6 +267,7 @@ def test_each_option_in_each_hint_is_followed():
     assert {option for _, option in hints} - taken == {"--sum", "--window", "--key", "--no-key"}  # followed elsewhere
 
 
+@few_cases(1)
 @pytest.mark.parametrize(
     ("column", "usual", "other"),
     [("currency", "EUR", "JPY"), ("kind", "sale", "refund"), ("side", "DR", "CR"), ("change_type", "insert", "delete")],
@@ -350,6 +354,7 @@ MISLEADING = {
 }  # fmt: skip
 
 
+@few_cases(1)
 @pytest.mark.parametrize(("content", "option"), MISLEADING.values(), ids=MISLEADING)
 def test_an_option_that_would_misread_the_sample_is_not_suggested(tmp_path, content, option):
     refusal = billed(tmp_path, content, "export.csv")

@@ -7,6 +7,7 @@ from surecount.feed.send.forms import Expected
 from surecount.feed.send.lines import opened
 from surecount.feed.send.reading import Reading
 from surecount.feed.send.sources import checked
+from tests.support.examples import few_cases
 from tests.unit.feed.send.test_hints import billed
 from tests.unit.feed.send.test_whole_files import read
 
@@ -43,6 +44,7 @@ ZEEK = """#separator \\x09
 """
 
 
+@few_cases(1)
 @pytest.mark.parametrize("log", [IIS, CLOUDFRONT, QUOTED, ZEEK, ZEEK.replace("\t", "|").replace("x09", "x7c")])
 @pytest.mark.parametrize("options", [(), ("--delimiter", " ", "--short-rows")])
 def test_a_log_is_drafted_and_counted(tmp_path, log, options):

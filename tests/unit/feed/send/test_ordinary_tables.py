@@ -9,6 +9,7 @@ import pytest
 from surecount.errors import SurecountError
 from surecount.feed.send.forms import Expected, detected
 from surecount.feed.send.reading import Reading
+from tests.support.examples import full_suite_only
 from tests.unit.feed.send.test_whole_files import read
 
 SEED = 1
@@ -36,6 +37,7 @@ def ordinary_table(chance):
     return [{name: str(columns[name][row]) for name in names} for row in range(count)]
 
 
+@full_suite_only
 def test_of_a_thousand_ordinary_tables_no_row_is_lost_and_few_are_in_doubt():
     chance = random.Random(SEED)
     in_doubt = 0

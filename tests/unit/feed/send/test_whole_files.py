@@ -22,6 +22,7 @@ from surecount.feed.send import formatted_numbers, parquet
 from surecount.feed.send.forms import Expected, detected
 from surecount.feed.send.reading import LONGEST, Reading
 from surecount.model import config
+from tests.support.examples import full_suite_only
 
 
 def read(content, name="a.csv", **options):
@@ -107,6 +108,7 @@ def test_the_checksum_of_a_page_is_checked():
         read(content.replace(b"customer", b"costumer"))
 
 
+@full_suite_only
 def test_a_repeated_value_is_in_memory_once_and_a_long_row_is_refused():
     repeated = pa.DictionaryArray.from_arrays([0] * 2_000, ["a" * 100_000])
     file = io.BytesIO(written({"k": repeated}))
@@ -226,6 +228,7 @@ def amounts(*numbers):
     return "day,k,n\n" + "".join(f"2024-03-01,a,{number}\n" for number in numbers)
 
 
+@full_suite_only
 @pytest.mark.parametrize("after", ["", "Thank you,,\n", ROWS], ids=["last", "remark", "joined"])
 @pytest.mark.parametrize(
     "table",

@@ -14,6 +14,7 @@ from hypothesis import strategies as st
 
 from surecount.feed.spool.compression import decompress
 from surecount.feed.spool.limits import RequestError
+from tests.support.examples import full_suite_only
 
 compressors: dict[str, Callable[[bytes], bytes]] = {
     "gzip": gzip.compress,
@@ -36,6 +37,7 @@ def test_a_truncated_body_is_refused(encoding: str, content: bytes, data: st.Dat
         decompress(whole[:size], encoding, 1_000)
 
 
+@full_suite_only
 @pytest.mark.parametrize("encoding", ["gzip", "zstd"])
 def test_a_bomb_is_refused_before_it_needs_memory(encoding: str) -> None:
     compressor = zlib.compressobj(1, wbits=31) if encoding == "gzip" else zstandard.ZstdCompressor().compressobj()

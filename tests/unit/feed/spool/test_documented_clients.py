@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import re
 import shlex
-import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -69,8 +68,6 @@ def snippet(language):
 
 
 def run(program, *arguments):
-    if shutil.which(program) is None:
-        pytest.skip(f"{program} is not installed")
     done = subprocess.run([program, *arguments], capture_output=True, text=True, timeout=300, check=False)
     assert done.returncode == 0, done.stderr
     return done.stdout
@@ -81,8 +78,8 @@ def run(program, *arguments):
     [
         ([sys.executable], "client.py", snippet("python") + f"\nimport json\nsend(json.loads({TEXT}))" * 2),
         (["java", "-XX:TieredStopAtLevel=1"], "Client.java", JAVA % (snippet("java"), TEXT, TEXT)),
-        (["node"], "client.mjs", NODE % (TEXT, TEXT)),
-        (["go", "run"], "client.go", GO % (TEXT, TEXT)),
+        pytest.param(["node"], "client.mjs", NODE % (TEXT, TEXT), marks=pytest.mark.release),
+        pytest.param(["go", "run"], "client.go", GO % (TEXT, TEXT), marks=pytest.mark.release),
     ],
     ids=["python", "java", "node", "go"],
 )

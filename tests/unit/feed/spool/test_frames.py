@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 
 from surecount.feed.spool import frames as module
 from surecount.feed.spool.frames import Frame, Hole, build, frames
+from tests.support.examples import full_suite_only
 
 SECRET = 0x1234_5678_9ABC_DEF0
 payloads = st.lists(st.binary(max_size=60), min_size=1, max_size=6)
@@ -65,6 +66,7 @@ def test_no_event_can_look_like_a_frame() -> None:
     assert read(bytes(damaged)) == [Hole(0, len(damaged))]
 
 
+@full_suite_only
 def test_many_marks_in_damaged_bytes_are_passed_quickly() -> None:
     data = module._MARK * (1 << 18) + build(0, 1, b"end", SECRET)
     assert [type(one) for one in read(data)] == [Hole, Frame]

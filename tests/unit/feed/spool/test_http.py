@@ -25,8 +25,6 @@ from tests.support import served_spool
 from tests.support.examples import full_suite_only
 from tests.support.spools import append, entry
 
-pytestmark = full_suite_only
-
 Serve = Callable[..., Any]
 
 
@@ -129,6 +127,7 @@ def test_a_cloudevent_in_binary_mode_keeps_its_attributes(serve: Serve) -> None:
     ]
 
 
+@full_suite_only
 def test_a_default_batch_of_vector_is_accepted(serve: Serve) -> None:
     events = [b'{"customer":"ada","n":"%024d"}' % number for number in range(200_000)]
     body = b"[" + b",".join(events) + b"]"
@@ -250,6 +249,7 @@ def test_requests_that_are_begun_are_answered_at_the_end(serve: Serve) -> None:
         assert answer.result(30).status == 200
 
 
+@full_suite_only
 def test_events_arrive_over_tls(serve: Serve, pem: Path) -> None:
     listener = listen("127.0.0.1", 0, http_server.tls_context(str(pem / "one.pem"), str(pem / "one.key")))
     trusting = ssl.create_default_context(cafile=pem / "one.pem")

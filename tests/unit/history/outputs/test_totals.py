@@ -18,6 +18,7 @@ from surecount.history.periods.rows import read
 from surecount.history.periods.shapes import aggregate_of, shape_of
 from surecount.model.spec import Aggregate, Field, Measure
 from surecount.operate.amend.recount_differences import differs
+from tests.support.examples import full_suite_only
 from tests.support.remainders import left_out
 
 F = Field("f", "float")
@@ -34,6 +35,7 @@ def merged(*outputs):
     return merge([Output(False, 0, at, to_json(output)) for at, output in enumerate(outputs)], 0).total
 
 
+@full_suite_only
 @pytest.mark.parametrize("seed", range(5))
 def test_any_division_of_records_gives_the_same_total_and_old_outputs_no_difference(seed):
     chance = random.Random(seed)

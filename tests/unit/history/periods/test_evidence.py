@@ -13,6 +13,7 @@ from surecount.history.evidence.once import Interval, Neighbours
 from surecount.history.journal.entries import Close, Cut, Span
 from surecount.history.periods.rows import MARKS
 from surecount.model.config.windows import window_of
+from tests.support.examples import few_cases
 
 DAY = 86_400_000
 NEW_YEAR = from_rfc3339("2026-01-01T00:00:00Z")
@@ -41,6 +42,7 @@ def advised(doubt):
     return Interval(*map(from_rfc3339, re.search(r"close PIPELINE --from (\S+) --to (\S+)", doubt.fix).groups()))
 
 
+@few_cases(1)
 @pytest.mark.parametrize("seed", range(3))
 def test_after_any_change_of_windows_the_cure_bills_each_time_once(seed):
     chance = random.Random(seed)

@@ -17,6 +17,7 @@ from surecount.history.periods.statement import Draft
 from surecount.operate.amend.period_outputs import PeriodOutputs, merged_rows
 from surecount.operate.amend.totals import grouped, output_rows
 from tests.support import measured_view
+from tests.support.examples import full_suite_only
 from tests.support.filled_view import shop
 
 NUMBERS = [
@@ -88,6 +89,7 @@ def drafted(rows):
         return [*draft.sorted_lines("per_customer", 0, 1 << 62)], totals.to_dict(), draft.last_end, draft.left_out
 
 
+@full_suite_only
 @pytest.mark.parametrize("seed", range(3))
 def test_both_ways_give_the_same_row_however_a_result_is_spelled(seed):
     chance = random.Random(seed)

@@ -33,6 +33,7 @@ from surecount.history.periods.sheet import csv_of
 from surecount.history.periods.statement import Draft, check
 from surecount.model.config import Pipeline
 from tests.support import measured_view
+from tests.support.examples import full_suite_only
 from tests.support.filled_view import fill, shop
 from tests.support.remainders import left_out
 
@@ -89,6 +90,7 @@ def marked(chance: random.Random, value: bytes) -> bytes:
     return json.dumps(output, separators=(",", ":")).encode()
 
 
+@full_suite_only
 @pytest.mark.parametrize("seed", range(3))
 def test_a_statement_answers_as_the_view_does_whichever_its_source(
     seed: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -144,6 +146,7 @@ def test_any_key_is_found_with_its_marks(customer: str | None) -> None:
     assert b",1,unsettled.max.amount\n" in b"".join(csv_of(query.aggregate, lines))
 
 
+@full_suite_only
 def test_loading_a_statement_keeps_neither_its_rows_nor_its_windows(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("surecount.answers.view.period_tables._ROWS_AT_ONCE", 50)
     pipeline = shop({})

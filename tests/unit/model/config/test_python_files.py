@@ -132,6 +132,7 @@ def test_a_program_that_workers_would_run_again_is_refused() -> None:
     assert (outputs[1].returncode, outputs[1].stderr) == (0, "")
 
 
+@full_suite_only
 def test_data_files_travel_and_are_part_of_the_code(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     file = written(FILE.replace("event_id=None", "files=['rates/*.csv']"))
     with pytest.raises(sc.SurecountError, match=r"no file matches rates/\*\.csv"):

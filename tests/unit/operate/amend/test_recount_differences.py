@@ -21,6 +21,7 @@ from surecount.model import config
 from surecount.operate.amend.adjustments import Adjustments
 from surecount.operate.amend.recount_differences import Comparison, compare, differs, takes_away
 from surecount.operate.amend.totals import cell_of, grouped
+from tests.support.examples import few_cases
 from tests.support.remainders import left_out
 
 PRICE = {"field": "price", "type": "decimal", "scale": 2}
@@ -100,6 +101,7 @@ class Topics:
         return found
 
 
+@few_cases(1)
 @pytest.mark.parametrize("seed", range(25))
 def test_totals_equal_the_model_after_each_recount_and_a_second_one_changes_nothing(seed: int) -> None:
     rng, topics = random.Random(seed), Topics()

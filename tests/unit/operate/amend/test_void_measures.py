@@ -15,6 +15,7 @@ from surecount.engine.fields.times import to_rfc3339
 from surecount.history.outputs.totals import Total
 from surecount.model.spec import Field, Measure
 from surecount.operate.amend.void_measures import change, needs_others
+from tests.support.examples import full_suite_only
 from tests.support.remainders import left_out
 
 N, PRICE, SECONDS = Field("n", "int"), Field("price", "decimal", 2), Field("seconds", "float")
@@ -69,6 +70,7 @@ def differing(one: dict[str, Any], other: dict[str, Any]) -> set[tuple[str, str]
     return {name for name in HARD if ours[name] != theirs[name]}
 
 
+@full_suite_only
 @pytest.mark.parametrize("seed", range(3))
 def test_totals_are_right_or_marked_and_marked_only_if_the_void_can_matter(seed: int) -> None:
     rng = random.Random(seed)

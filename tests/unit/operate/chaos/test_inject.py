@@ -1,4 +1,4 @@
-"""Temporary faults end, whatever happens meanwhile. `make chaos` injects the faults into a stack."""
+"""Temporary faults end, whatever happens meanwhile. `surecount chaos` injects the faults into a stack."""
 
 from __future__ import annotations
 

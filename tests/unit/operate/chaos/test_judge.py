@@ -18,7 +18,7 @@ from surecount.engine.fields.times import from_rfc3339, to_rfc3339
 from surecount.feed.generator.answers import Answer
 from surecount.operate.chaos.judge import NAMED, comparable, judge
 from surecount.operate.chaos.seen import Expected, Output, Record
-from tests.support.examples import examples
+from tests.support.examples import examples, few_cases
 
 Mutation = Callable[["Run"], None]
 T0 = 1_800_000_000_000
@@ -251,6 +251,7 @@ def test_a_correct_run_passes(seed: int) -> None:
     assert verdict.results + verdict.corrections == len(run.final) - 3 and verdict.rejects == 3
 
 
+@few_cases(6)
 @pytest.mark.parametrize(("kind", "mutate"), [pytest.param(*one[::2], id=one[1]) for one in MUTATIONS])
 @settings(max_examples=examples(25))
 @given(seed=st.integers())
@@ -260,6 +261,7 @@ def test_each_single_fault_is_found(kind: str, mutate: Mutation, seed: int) -> N
     assert kind in run.found()
 
 
+@few_cases(8)
 @pytest.mark.parametrize(("old", "new"), WRONG)
 def test_a_result_in_another_format_than_documented_is_unreadable(old: str | bytes, new: Any) -> None:
     run = correct_run(1)

@@ -21,6 +21,7 @@ from surecount.operate.chaos.judge import judge, unjudged
 from surecount.operate.chaos.request import Request, check, of_load
 from surecount.operate.chaos.schedule import chosen
 from surecount.operate.chaos.seen import Expected, Record
+from tests.support.examples import full_suite_only
 from tests.support.generated import NOW
 from tests.support.window_logs import WindowsOperator
 
@@ -58,6 +59,7 @@ def violations(wanted, outputs):
     return {one.kind: one.detail for one in verdict(wanted, outputs).violations}
 
 
+@full_suite_only
 def test_the_jobs_output_passes_with_exact_corrections_and_lower_bounds(ran):
     wanted, outputs = ran
     assert violations(wanted, outputs) == {}

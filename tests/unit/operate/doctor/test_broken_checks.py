@@ -19,6 +19,7 @@ from surecount.operate.doctor import CHECKS, health, hiccups
 from surecount.operate.doctor.ask_kafka import or_unknown
 from surecount.operate.doctor.facts import Away, Broken, Flow, Hidden, PartitionState, Unknown
 from surecount.operate.doctor.findings import examine
+from tests.support.examples import full_suite_only
 from tests.support.healthy_pipeline import FACTS, KAFKA, NOW, RELAYED, examined, job, kafka
 from tests.support.terminal import invoke
 
@@ -112,6 +113,7 @@ def test_doctor_fails_for_a_check_that_stays_broken(run_doctor):
     assert run_doctor(*[{"spools": ERROR}] * 3, expect=1) == {"spools": "broken"}
 
 
+@full_suite_only
 def test_doctor_passes_after_a_hiccup_and_without_a_right(run_doctor):
     assert run_doctor({"spools": ERROR}, {"spools": ERROR}, {}, expect=0) == {}
     assert run_doctor({"spools": Hidden("alice lacks Describe")}, expect=1) == {"spools": "broken"}

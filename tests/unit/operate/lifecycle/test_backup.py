@@ -12,6 +12,7 @@ from surecount.cluster.flink.storage import Folder
 from surecount.errors import SurecountError
 from surecount.operate.lifecycle.backup import load
 from tests.support.backups import CONTENT, made
+from tests.support.examples import full_suite_only
 
 
 @pytest.mark.parametrize(
@@ -43,6 +44,7 @@ def test_copies_of_a_backup_are_complete_and_only_their_owner_can_read_them(tmp_
     folder.copy(Folder(f"file://{tmp_path}/copy"), private=True)  # a second copy is no error
 
 
+@full_suite_only
 def test_a_copy_that_fails_leaves_no_incomplete_file(tmp_path: Path) -> None:
     """A limit on the size of files stands in for a full disk. Half of the file fits."""
     folder = made(tmp_path)

@@ -1,4 +1,4 @@
-"""What errors say about the state of jobs. tests/real/life/test_life.py stops and starts them."""
+"""What errors say about the state of jobs. tests/stories/test_lifecycle.py stops and starts them."""
 
 from __future__ import annotations
 

@@ -81,6 +81,7 @@ def warning_with(tmp_path, monkeypatch):
     return warning
 
 
+@full_suite_only
 def test_a_decode_function_that_rejects_most_records_is_named(warning_with):
     warning = warning_with('print("noise"); return {"k": str(int(value))}')
     assert warning.startswith("2 of the first 3 records are rejected; the commonest reason is decode_failed")
@@ -99,6 +100,7 @@ def test_a_decode_function_that_crashes_or_hangs_does_not_end_the_command(warnin
     assert "takes more than 0.2 s for 3 records" in warning_with("time.sleep(600)")
 
 
+@full_suite_only
 def test_a_function_that_waits_has_not_crashed(warning_with):
     warning = warning_with('from surecount.errors import Retry; raise Retry("the database is down")')
     assert warning == "the first records were not tried: Retry: the database is down"

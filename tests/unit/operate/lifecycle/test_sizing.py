@@ -16,6 +16,7 @@ from surecount.model import config
 from surecount.model.config import Pipeline
 from surecount.operate.lifecycle import cpu_model, measure_sizes, sizing
 from surecount.operate.lifecycle.sizing import MIB, Load, estimate
+from tests.support.examples import full_suite_only
 from tests.support.window_logs import WindowsOperator
 
 SHOP = tomllib.loads(Path("examples/shop.toml").read_text(encoding="utf-8"))
@@ -59,6 +60,7 @@ def test_the_time_of_ingest_is_as_measured() -> None:
     assert sizing.START_S + 5_500_000 * each == pytest.approx(48.8, rel=0.1)
 
 
+@full_suite_only
 def test_the_state_of_open_windows_is_as_large_as_the_jobs_code_makes_it() -> None:
     """20,000 records a second over 10,000 keys, in windows of an hour. One bucket stands for all 16."""
     one_window, chance = pipeline(window="1 h", out_of_orderness="0 s"), np.random.default_rng(1)
@@ -75,7 +77,7 @@ def test_the_state_of_open_windows_is_as_large_as_the_jobs_code_makes_it() -> No
     ("within", "beyond", "worker", "state"), [(30_500_000, 0, 723e6, 848e6), (183_333, 5_316_667, 637e6, 170e6)]
 )
 def test_memory_and_state_of_event_ids_are_as_measured(within: int, beyond: int, worker: float, state: float) -> None:
-    """The peaks of the benchmark ``ids``."""
+    """The peaks of an ingest job with so many ids."""
     shop = pipeline(event_id=["id"], deduplicate="ingest")
     modelled = sizing.worker_bytes(shop, replace(LOAD, value_bytes=36), within)
     assert worker < modelled < 1.25 * worker

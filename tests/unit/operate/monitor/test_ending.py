@@ -9,10 +9,7 @@ import sys
 import pytest
 
 from surecount._util.waiting import wait_until
-from tests.support.examples import full_suite_only
 from tests.support.marked import marked_environment, processes_of
-
-pytestmark = full_suite_only
 
 STARTS_CHILDREN = """
 import subprocess, threading

@@ -12,6 +12,7 @@ import yaml
 
 from surecount.errors import SurecountError
 from surecount.operate.monitor.writing import write
+from tests.support.examples import full_suite_only
 from tests.support.healthy_pipeline import RELAYED, SHOP, pipeline
 from tests.support.installed import needs_prometheus
 
@@ -35,6 +36,7 @@ def check(*command: str | Path) -> None:
     assert done.returncode == 0, done.stdout + done.stderr
 
 
+@full_suite_only
 def test_all_files_are_written(tmp_path: Path) -> None:
     folder = tmp_path / "new" / "folder"
     assert names(write(PIPELINES, folder, "https://docs.example.com/runbooks/"), folder) == NAMES

@@ -21,7 +21,7 @@ import surecount.batches.RecordBatchEncoder;
 
 /**
  * Scans and encodes records from standard input as a job's source does, for tests and benchmarks in Python. {@code
- * benchmarks/scanner.py} is its client, and describes requests and answers.
+ * tests/support/scanner.py} is its client, and describes requests and answers.
  */
 public final class BatchServer {
 

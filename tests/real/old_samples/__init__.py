@@ -1,0 +1,1 @@
+"""The kept snapshots that the story of stored data leaves out."""

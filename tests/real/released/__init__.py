@@ -1,1 +1,0 @@
-"""Jobs of earlier releases continue with the present code."""

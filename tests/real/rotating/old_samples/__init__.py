@@ -1,1 +1,0 @@
-"""The kept snapshots that ``tests/real/released`` leaves out."""

@@ -1,0 +1,40 @@
+"""Count the starts of Flink jobs. Each costs some 20 CPU seconds, so their number decides how long CI takes.
+
+Tests start jobs through commands, on several clusters, and some of these are a command's own. All of them run Flink's
+command line. So each JVM logs its arguments, and the logs are counted.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.support import tally
+
+BUDGET = 30
+_SUBMISSION = re.compile(rb"^.*java_command: \S+\.CliFrontend run ", re.MULTILINE)
+
+
+def count(folder: Path) -> int:
+    """The number of jobs that the JVMs with a log in ``folder`` have submitted."""
+    return sum(bool(_SUBMISSION.search(log.read_bytes())) for log in folder.glob("jvm-*.log"))
+
+
+@pytest.fixture(scope="session", autouse=True)
+def job_starts(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Callable[[], int]]:
+    """A function that returns the starts so far. A run without release and soak tests fails above the budget."""
+    folder = tally.folder() or tmp_path_factory.mktemp("tally")
+    with pytest.MonkeyPatch.context() as patch:
+        log = f"-Xlog:arguments=info:file={folder}/jvm-%p-%t.log"
+        patch.setenv("JAVA_TOOL_OPTIONS", f"{os.environ.get('JAVA_TOOL_OPTIONS', '')} {log}")
+        yield lambda: count(folder)
+    if not any(item.get_closest_marker(name) for item in request.session.items for name in ("release", "soak")):
+        starts = count(folder)
+        assert starts <= BUDGET, (
+            f"the tests have started {starts} jobs, and CI allows {BUDGET}: "
+            "make the new test a step of a story, or mark it `release`"
+        )
