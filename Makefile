@@ -51,7 +51,7 @@ CODE = $(shell { git rev-parse HEAD; git diff HEAD; git ls-files --others --excl
 	echo "$$SURECOUNT_SEED"; } | git hash-object --stdin)
 
 test-release: setup ## what CI leaves out; it resumes where it was stopped. ARGS="PATH …" runs a part, ARGS="-m soak" the soak
-	@$(BIN)/python -m pytest -m "release and not soak" --resume .cache/passed/$(CODE) $(ARGS)
+	@$(BIN)/python -m pytest -m "release and not soak" -p tests.support.resuming --resume=.cache/passed/$(CODE) $(ARGS)
 
 test-containers: $(TOOLS) ## build the image and run docker-compose.yml, with Docker or else Podman; part of the soak
 	@$(BIN)/python -m pytest tests/containers -m soak -v -x --durations 0 $(ARGS)

@@ -27,8 +27,8 @@ from tests.support import tally
 from tests.support.environment import LESS_CPU, switch_threads_less
 from tests.support.examples import HAS_SEED, IS_FAST, beyond, cases_in_ci, examples, few_cases
 from tests.support.job_starts import job_starts  # noqa: F401  # a fixture of each test
+from tests.support.once import Once
 from tests.support.pipelines import FAILED, Load, Running, keep_forever, running_stack
-from tests.support.resuming import Resuming
 
 # No deadline for single examples: their time depends on how busy the machine is.
 # Only a run with a seed of its own draws new examples.
@@ -36,13 +36,9 @@ settings.register_profile("surecount", deadline=None, max_examples=examples(100)
 settings.load_profile("surecount")
 
 
-def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--resume", type=Path, metavar="FILE", help="leave out what has passed in a run with this file")
-
-
 def pytest_configure(config: pytest.Config) -> None:
-    if file := config.getoption("--resume"):
-        config.pluginmanager.register(Resuming(file))
+    if folder := tally.folder():
+        config.pluginmanager.register(Once(folder))
     # SIGTERM ends pytest like Ctrl-C, so that fixtures stop the processes that they started.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     os.environ.update({name: value for name, value in LESS_CPU.items() if name not in os.environ})

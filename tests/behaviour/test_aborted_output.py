@@ -16,6 +16,7 @@ from tests.simulation.flink import programs
 from tests.simulation.histories.rules import DAY, HOUR, MINUTE, ms_of
 from tests.simulation.meter import FORGETS, JANUARY
 from tests.simulation.owner import INGEST, INLINE, NO_IDS, Owner
+from tests.support.examples import cases_in_ci
 
 WAITING = "is waiting to be written again"
 UNKNOWN = "has committed all output is unknown"
@@ -101,6 +102,7 @@ class Outage(Owner):
         assert (closed["totals"]["monthly"]["sum"], closed["audit"]["unproven"]) == ({"amount": 60}, [])
 
 
+@cases_in_ci(1)
 @pytest.mark.parametrize("end", ENDS)
 def test_no_command_judges_a_window_that_lacks_aborted_results(simulate, end):
     owner = Outage(simulate)
@@ -250,6 +252,7 @@ def test_a_replay_in_an_outage_sends_each_reject_once(simulate, ids):
     assert owner.close()["totals"]["monthly"]["sum"] == {"amount": 1_160}
 
 
+@cases_in_ci(1)
 @pytest.mark.parametrize("end", ["restarting", "forgotten"])
 def test_a_rebuild_takes_aborted_results_for_no_difference(simulate, end):
     owner = Outage(simulate)

@@ -32,6 +32,7 @@ def close(meter, month):
     return meter.ask("close", *between, "--name", f"m{month}")
 
 
+@pytest.mark.release
 @cases_in_ci(1)
 def test_an_old_void_does_not_make_close_read_all_since(meter, monkeypatch):
     read, fetch = Counter(), SimulatedConsumer._fetch

@@ -6,6 +6,7 @@ import pytest
 
 from tests.simulation.meter import JANUARY
 from tests.simulation.owner import INGEST, INLINE, Owner
+from tests.support.examples import cases_in_ci
 
 
 def send_renamed(owner, event_id, amount):
@@ -14,6 +15,7 @@ def send_renamed(owner, event_id, amount):
     assert owner.cluster.settle()
 
 
+@cases_in_ci(1)
 @pytest.mark.parametrize("ids", [INLINE, INGEST], ids=["inline", "ingest"])
 def test_aliases_settle_the_rejects_of_renamed_fields(simulate, ids):
     owner = Owner(simulate, ids, has_past=False)

@@ -5,11 +5,13 @@ from __future__ import annotations
 import pytest
 
 from tests.support.amended_day import AmendedDay, pipeline_in
+from tests.support.examples import cases_in_ci
 
 AVRO = 'format = "avro"\nschema_file = "HERE/use.avsc"'
 TRANSFORM = 'transform = "halves:split"\nfields = [{ field = "whole", type = "int" }]'
 
 
+@cases_in_ci(1)
 @pytest.mark.parametrize(
     ("source", "events", "partitions"),
     [(AVRO, 1, 1), (TRANSFORM, 2, 1), ("", 1, 100)],

@@ -137,6 +137,7 @@ def work_done(monkeypatch):
         yield done
 
 
+@cases_in_ci(1)
 @pytest.mark.parametrize("where", [(), ON_FLINK], ids=["here", "on Flink"])
 def test_tasks_give_the_books_of_one_process_and_are_not_repeated(meter, monkeypatch, where, has_large_days):
     expected = numbers(alone(meter, "audit"))
@@ -153,6 +154,7 @@ def test_tasks_give_the_books_of_one_process_and_are_not_repeated(meter, monkeyp
     assert (first.proven_rows, second.tasks, second.raw.total(), second.ids.total()) == (0, {}, 0, 0)
 
 
+@pytest.mark.release
 @pytest.mark.parametrize("subtasks", [4, 16])
 def test_subtasks_read_equal_shares_and_the_command_no_record_and_no_id(simulate, monkeypatch, subtasks):
     monkeypatch.setattr(collector, "MOST_RECORDS", 1_000)
@@ -289,6 +291,7 @@ def test_close_refuses_an_id_that_has_counted_in_the_month_before(meter, monkeyp
     assert done.proven_rows == 1
 
 
+@cases_in_ci(1)
 @pytest.mark.parametrize("how", [(), ON_FLINK, ("--fresh", *ON_FLINK)], ids=["here", "on Flink", "fresh on Flink"])
 def test_close_refuses_an_id_whose_first_record_only_subtotals_still_have(meter, how):
     follow_until(meter, "2025-01-20")

@@ -14,7 +14,7 @@ from tests.simulation.flink.sources import Source
 from tests.simulation.histories.rules import HOUR, ms_of
 from tests.simulation.meter import JANUARY
 from tests.simulation.owner import FEBRUARY, INGEST, INLINE, NO_IDS, REBUILD, Owner
-from tests.support.examples import few_cases, full_suite_only
+from tests.support.examples import cases_in_ci, few_cases, full_suite_only
 
 REASON = ("--reason", "a test", "--yes")
 CLOSE_FEBRUARY = ("close", *FEBRUARY, "--name", "feb")
@@ -51,6 +51,7 @@ def lose_end(owner, topic, records=1):
             log.truncate(lost[0].offset())
 
 
+@cases_in_ci(2)
 @few_cases(1)
 @pytest.mark.parametrize("loss", ["no loss", "subtotals lost", "subtotals damaged"])
 @pytest.mark.parametrize("ids", [INLINE, INGEST], ids=["inline", "ingest"])
@@ -133,6 +134,7 @@ def test_timestamps_tell_of_offsets_that_were_written_again_without_subtotals(si
     assert "shop.in-0 has lost its end" in owner.refusal("recount", *JANUARY, *REASON)
 
 
+@cases_in_ci(2)
 @few_cases(1)
 @pytest.mark.parametrize("is_behind", [True, False])
 @pytest.mark.parametrize("ids", [INLINE, INGEST, NO_IDS], ids=["inline", "ingest", "no ids"])

@@ -10,7 +10,7 @@ from surecount.cli.run import left_out
 from surecount.cluster.kafka import topics
 from tests.simulation.histories.rules import ms_of
 from tests.simulation.meter import FORGETS, JANUARY, Meter
-from tests.support.examples import few_cases, full_suite_only
+from tests.support.examples import cases_in_ci, few_cases, full_suite_only
 
 KEPT = '[topics]\nretention = "400 d"\n'
 CLOSE = ("close", *JANUARY, "--name", "jan")
@@ -72,6 +72,7 @@ def test_a_change_in_the_middle_of_a_month_needs_a_recount(simulate, old, new, c
     assert (amount(closed, aggregate), closed["accepted"], closed["audit"]["unproven"]) == (right, [], [])
 
 
+@cases_in_ci(1)
 @few_cases(1)
 @pytest.mark.parametrize(
     "ids", ['event_id = "id"\ndeduplicate = "ingest"', 'event_id = "id"\ndeduplicate = "inline"', ""]

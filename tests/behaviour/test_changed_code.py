@@ -16,7 +16,7 @@ from surecount.model import config
 from tests.simulation.histories.rules import ms_of
 from tests.simulation.meter import JANUARY
 from tests.simulation.owner import FEBRUARY, INGEST, INLINE, REBUILD, Owner
-from tests.support.examples import full_suite_only
+from tests.support.examples import cases_in_ci, full_suite_only
 
 pytestmark = full_suite_only
 
@@ -74,6 +74,7 @@ class Biller(Owner):
         return closed["totals"]["monthly"]["sum"]["amount"]
 
 
+@cases_in_ci(1)
 @pytest.mark.parametrize(
     ("ids", "name", "text"),
     [(INLINE, "factor.txt", "2"), (INGEST, "tariff.py", TARIFF.replace("FACTOR))", "2))"))],

@@ -202,6 +202,7 @@ def test_a_void_takes_out_what_the_code_of_its_record_has_counted(simulate):
     gateway.command("explain", "monthly", "--key", "customer=ada", *JANUARY)  # its records add up to the total
 
 
+@cases_in_ci(1)
 @pytest.mark.parametrize("ids", [INLINE, NO_IDS], ids=["inline", "no ids"])
 def test_a_recount_stays_proven_by_its_own_code(simulate, ids):
     gateway = Gateway(simulate, FIRST, ids)
@@ -249,6 +250,7 @@ def test_a_closed_period_keeps_its_numbers_if_the_new_code_cannot_read_it(simula
     gateway.check_audits()
 
 
+@cases_in_ci(1)
 @pytest.mark.parametrize(("first", "then"), [("ts", "ordered"), ("ordered", "ts")])
 def test_a_function_that_moves_an_event_needs_a_recount_of_the_closed_period(simulate, first, then):
     def timed_by(name: str) -> Rules:

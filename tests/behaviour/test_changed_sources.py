@@ -4,6 +4,7 @@ import json
 
 from tests.simulation.meter import JANUARY
 from tests.simulation.owner import MODES, REBUILD, Owner
+from tests.support.examples import cases_in_ci
 
 
 @MODES
@@ -19,6 +20,7 @@ def test_a_window_that_was_counted_by_two_sets_of_rules_is_marked(simulate, ids)
     assert "books balance" in owner.command("audit")
 
 
+@cases_in_ci(1)
 @MODES
 def test_a_topic_is_retired_when_it_is_read_and_its_numbers_stay_explainable(simulate, ids):
     both = 'topics = ["NAME.in", "NAME.old"]'

@@ -9,6 +9,7 @@ from surecount.engine.dedup import id_log
 from surecount.model.spec import Spec
 from tests.simulation.histories.rules import DAY, HOUR, ms_of
 from tests.simulation.meter import FORGETS, JANUARY, Meter
+from tests.support.examples import cases_in_ci
 
 KEPT = '[topics]\nretention = "400 d"\n'
 CLOSE = ("close", *JANUARY, "--name", "jan")
@@ -49,6 +50,7 @@ def needing_equal_times(monkeypatch):
         yield
 
 
+@cases_in_ci(1)
 def test_a_day_that_is_sent_again_in_whole_seconds_counts_once_for_every_tool(make):
     meter = make()
     meter.send(100, id="a", ts=NOON + 250)
@@ -80,6 +82,7 @@ def test_both_audits_find_an_old_copy_that_counts(make, monkeypatch):
     assert [one["kind"] for one in meter.follow()] == ["clean_doubled"]
 
 
+@cases_in_ci(1)
 def test_what_an_earlier_release_has_counted_balances_and_is_refused_until_a_recount(make, monkeypatch):
     with needing_equal_times(monkeypatch), monkeypatch.context() as patch:
         patch.setattr("surecount.cluster.flink.client.__version__", "0.3.0")

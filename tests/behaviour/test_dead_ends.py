@@ -7,6 +7,7 @@ import pytest
 from surecount.history.journal import writing
 from tests.simulation.histories.rules import DAY
 from tests.simulation.meter import BEHIND_INGEST, JANUARY, PIPELINE, Meter
+from tests.support.examples import cases_in_ci
 
 KEPT = '\n[topics]\nretention = "400 d"\n'
 OUTPUTS = ("results", "corrections", "rejects", "clean")
@@ -50,6 +51,7 @@ def test_the_topics_of_the_shortest_file_keep_a_month_until_it_is_billed(simulat
     assert (states["outputs"], states["window_retention"]) == ("ok", "ok")
 
 
+@cases_in_ci(1)
 @pytest.mark.parametrize("is_advice_taken", [True, False])
 def test_a_void_says_what_would_let_it_be_settled(simulate, is_advice_taken):
     meter = Meter(simulate, is_followed=not is_advice_taken)

@@ -172,6 +172,7 @@ def released(request: pytest.FixtureRequest, simulate: Simulate) -> Simulated:
     return run
 
 
+@cases_in_ci(1)
 def test_commands_work_with_the_unchanged_file_until_the_next_start(released: Simulated) -> None:
     run, day = released, ("--from", "2025-01-10", "--to", "2025-01-11", "--aggregate", "hourly")
     assert commands.run(run.world, run.cluster, "status").code == 0
@@ -217,6 +218,7 @@ def test_a_copy_of_a_forgotten_event_does_not_count_after_the_upgrade(released: 
     assert [row["sum"]["amount"] for row in ask(run, "query", "monthly", *JANUARY)["rows"]] == [9_001]
 
 
+@cases_in_ci(1)
 def test_the_audit_judges_a_fast_clock_of_the_past_by_the_old_limit(released: Simulated) -> None:
     run = released
     send(run, "fast", 300, run.world.now_ms + 10 * MINUTE)

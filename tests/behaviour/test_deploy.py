@@ -276,6 +276,7 @@ def test_a_deploy_with_ingest_can_be_killed_again_and_again(simulate, change):
     assert owner.close_february() == ((430, 400) if change == WITH_EU else (30, 20))
 
 
+@pytest.mark.release
 def test_a_deploy_can_be_killed_at_each_write(tmp_path):
     """It upgrades, replays and recounts."""
     for write in count(1):
@@ -348,6 +349,7 @@ def test_beside_a_launcher_it_does_the_steps_after_the_upgrade(simulate, uid_pre
     assert run.command("deploy", "--yes").startswith("nothing to do")
 
 
+@cases_in_ci(1)
 @pytest.mark.parametrize("change", [('name = "daily"', 'name = "days"'), BY_ENV], ids=["upgrade", "rebuild"])
 def test_an_audit_with_the_earlier_file_follows_a_deploy(simulate, change):
     owner = Owner(simulate)

@@ -11,6 +11,7 @@ from surecount.history.journal.reading import read_journal
 from surecount.history.periods.statement import summary
 from tests.simulation.histories.rules import ms_of
 from tests.simulation.meter import FORGETS, JANUARY, Meter
+from tests.support.examples import cases_in_ci
 
 KEPT = '[topics]\nretention = "400 d"\n'
 FEBRUARY = ("--from", "2025-02-01", "--to", "2025-03-01")
@@ -65,6 +66,7 @@ def billed(meter):
     return {period["name"]: sum(of["sum"]["amount"] for of in period["totals"].values()) for period in periods}
 
 
+@cases_in_ci(1)
 @pytest.mark.parametrize("name", ["monthly", "renamed"])
 def test_a_new_zone_bills_no_hour_twice(simulate, name):
     meter = monthly_meter(simulate)

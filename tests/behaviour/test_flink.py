@@ -17,6 +17,7 @@ from surecount.cluster.kafka import clients
 from tests.simulation.commands import Done, run
 from tests.simulation.flink import Cluster
 from tests.simulation.world import START_MS, World
+from tests.support.examples import cases_in_ci
 
 MINUTE, HOUR, DAY = 60_000, 3_600_000, 86_400_000
 FILE = "shop.toml"
@@ -131,6 +132,7 @@ def live_a_day(shop: Shop) -> None:
     world.advance(DAY)
 
 
+@cases_in_ci(1)
 @with_and_without_ids
 def test_each_command_runs_and_the_totals_are_right(tmp_path: Path, has_ids: bool) -> None:
     first_day = ("--from", iso(START_MS), "--to", iso(START_MS + DAY))
@@ -171,6 +173,7 @@ def test_a_bounded_run_counts_all(tmp_path: Path, has_ids: bool) -> None:
         shop.check_totals()
 
 
+@cases_in_ci(1)
 @with_and_without_ids
 def test_a_kill_in_any_phase_of_a_checkpoint_loses_and_repeats_nothing(tmp_path: Path, has_ids: bool) -> None:
     with shop_in(tmp_path, has_ids) as shop:

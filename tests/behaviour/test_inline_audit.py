@@ -19,6 +19,7 @@ from tests.simulation.flink.inline import DroppedList
 from tests.simulation.flink.sinks import TransactionalSink
 from tests.simulation.histories.rules import DAY
 from tests.simulation.meter import FORGETS, PIPELINE, Meter
+from tests.support.examples import cases_in_ci
 
 INLINE = PIPELINE.replace("[source]", '[source]\ndeduplicate = "inline"')
 REASON = ("--reason", "a test", "--yes")
@@ -78,6 +79,7 @@ def test_each_record_is_in_one_account(inline):
     assert meter.ask("audit", "--from", "2025-01-06", "--to", "2025-01-08")["ingest"]["raw_in"] == 1
 
 
+@cases_in_ci(1)
 @pytest.mark.parametrize(("seed", "settings"), [(0, FORGETS), (1, 'remember = "6 d"')])
 def test_copies_of_any_age_balance_through_kills_and_upgrades(inline, seed, settings):
     meter, chance = inline(settings), random.Random(seed)
@@ -182,6 +184,7 @@ def test_a_record_that_the_job_has_failed_on_leaves_its_id_free(inline, monkeypa
     assert accounts(report["ingest"], "clean", "rejected", "duplicates") == [3, 1, 0]
 
 
+@cases_in_ci(1)
 @pytest.mark.parametrize("deleted", [("in",), ("dropped",), ("in", "dropped", "rejects")])
 def test_deleted_records_leave_only_their_windows_unproven(inline, monkeypatch, deleted):
     meter = inline()

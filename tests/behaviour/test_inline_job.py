@@ -10,6 +10,7 @@ import pytest
 
 from surecount.history import dropped
 from surecount.history.log import KafkaLog
+from tests.support.examples import cases_in_ci
 
 HOUR = 3_600_000
 PIPELINE = """
@@ -56,6 +57,7 @@ def send(run, name, ms, amount=1, **options):
     return value.encode()
 
 
+@cases_in_ci(1)
 @pytest.mark.parametrize("seed", range(3))
 def test_each_event_counts_once_through_failures_and_restarts(simulate, seed):
     run, chance = simulate(PIPELINE), random.Random(seed)

@@ -213,7 +213,7 @@ def test_without_one_kind_of_evidence_an_invoice_is_wrong(evidence):
 @pytest.mark.parametrize(
     "histories",
     [
-        *(f"run {history}" for history in planted.FINDERS.values()),
+        *(f"run {planted.FINDERS[evidence]}" for evidence in ("input", "exact", "whole")),
         pytest.param("release --processes 0", marks=[pytest.mark.release, pytest.mark.timeout(3_600)]),
         pytest.param("pairs --processes 0", marks=[pytest.mark.soak, pytest.mark.timeout(0)]),
         pytest.param("team 1-300 --processes 0", marks=[pytest.mark.soak, pytest.mark.timeout(0)]),

@@ -6,6 +6,7 @@ from contextlib import closing
 import pytest
 
 from tests.simulation.meter import JANUARY, Meter
+from tests.support.examples import cases_in_ci
 
 DAILY, MONTHLY, STORE = 'window = "1 d"', 'window = "1 month"', 'store = "sqlite:///shop.db"'
 KEPT_TOPICS = '[topics]\nretention = "400 d"\n'
@@ -28,6 +29,7 @@ def amounts(answer):
     return [(row["sum"]["amount"], "incomplete" in row) for row in answer["rows"]]
 
 
+@cases_in_ci(1)
 @pytest.mark.parametrize("settings", SETTINGS.values(), ids=SETTINGS)
 def test_days_are_deleted_and_months_stay(simulate, settings):
     meter = meter_with(simulate, settings)

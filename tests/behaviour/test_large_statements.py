@@ -45,6 +45,7 @@ def answer(pipeline, close, query):
     return found.rows, found.covers
 
 
+@pytest.mark.release
 def test_the_sections_answer_as_the_whole_and_one_row_takes_few_of_them(closed, monkeypatch):
     meter, close = closed
     pipeline, chance = meter.run.pipeline, random.Random(1)
@@ -63,6 +64,7 @@ def test_the_sections_answer_as_the_whole_and_one_row_takes_few_of_them(closed, 
     assert 0 < len(read) < close.parts["count"] / 10
 
 
+@pytest.mark.release
 def test_no_format_holds_the_rows_of_a_period(closed, monkeypatch, tmp_path):
     meter, close = closed
     for module in (period_tables, snapshots):

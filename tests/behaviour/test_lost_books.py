@@ -5,6 +5,7 @@ import pytest
 from surecount import Client
 from tests.simulation.meter import JANUARY
 from tests.simulation.owner import FEBRUARY, INLINE, NO_IDS, REBUILD, Owner
+from tests.support.examples import cases_in_ci
 
 
 def test_outputs_without_a_ledger_are_an_alarm(simulate):
@@ -23,6 +24,7 @@ def test_outputs_without_a_ledger_are_an_alarm(simulate):
     assert (owner.failed_checks(), owner.status().code) == (set(), 0)
 
 
+@cases_in_ci(1)
 @pytest.mark.parametrize("ids", [INLINE, NO_IDS], ids=["inline", "no ids"])
 def test_markers_and_adjustments_without_a_journal_are_an_alarm(simulate, ids):
     owner = Owner(simulate, ids)

@@ -13,6 +13,7 @@ from tests.simulation.kafka.producer import SimulatedProducer
 from tests.simulation.losses import lose_state, mirror
 from tests.simulation.meter import JANUARY, PIPELINE
 from tests.simulation.owner import FEBRUARY, INLINE, MODES, NO_IDS, REBUILD, Owner
+from tests.support.examples import cases_in_ci
 
 
 def write_again(owner, amounts):
@@ -49,6 +50,7 @@ def test_offsets_that_are_written_again_stop_every_proof(simulate, monkeypatch, 
     assert owner.ask("journal")[-1]["lacks_until"] >= ms_of("2025-02-03T12:00:00Z")
 
 
+@cases_in_ci(2)
 @pytest.mark.parametrize("is_moved", [False, True], ids=["Kafka stays", "Kafka moves"])
 @MODES
 def test_a_loss_that_only_the_job_has_seen_leaves_the_month_unproven(simulate, ids, is_moved):
@@ -138,6 +140,7 @@ def test_a_rebuild_asks_the_consumer_group_for_a_lost_end(simulate):
     assert "the group surecount.shop" in owner.refusal(*REBUILD, "--dry-run")
 
 
+@cases_in_ci(1)
 @pytest.mark.parametrize("how", ["deleted", "cut at its end", "of 0.4.0"])
 def test_the_topic_of_periods_remembers_a_lost_close(simulate, how, monkeypatch):
     owner = Owner(simulate, has_past=False)

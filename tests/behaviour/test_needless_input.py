@@ -44,6 +44,7 @@ def planned(meter):
     return found["records"]["records"], whole["records"]["records"], found["adjustments"]
 
 
+@pytest.mark.release
 @cases_in_ci(1)
 @pytest.mark.parametrize("source", [FORGETFUL, INLINE, None], ids=["forgetful", "remembering", "without ids"])
 def test_a_recount_reads_as_much_after_half_a_year_as_after_a_month(simulate, source):
@@ -125,6 +126,7 @@ def test_a_failure_of_the_job_in_a_needless_file_does_not_excuse_one_of_the_reco
     assert read_journal(meter.run.pipeline).entries == ()
 
 
+@cases_in_ci(1)
 @pytest.mark.parametrize("source", [FORGETFUL, None], ids=["with ids", "without ids"])
 def test_the_proof_finds_a_record_that_the_recount_has_wrongly_left_out(simulate, monkeypatch, source):
     meter = january(simulate, source)

@@ -207,6 +207,7 @@ def test_a_new_aggregate_gets_its_open_month(simulate, mode):
     meter.audit()
 
 
+@cases_in_ci(1)
 @pytest.mark.parametrize("mode", ["inline", "ingest"])
 def test_events_that_a_recount_takes_in_count_once(simulate, mode):
     meter = Gateway(simulate, MODES[mode])

@@ -104,6 +104,7 @@ def test_only_changed_rows_are_written(simulate):
     assert owner.records() == before + 1
 
 
+@pytest.mark.release
 def test_a_view_may_be_killed_at_each_write(simulate):
     owner = Publishing(simulate)
     owner.skip_to("2025-01-02")

@@ -80,6 +80,7 @@ def test_a_rebuild_can_be_killed_at_any_write(simulate):
     assert owner.close_february() == (30, 20)
 
 
+@cases_in_ci(1)
 @pytest.mark.parametrize("write", [2, 5, 7])
 def test_two_rebuilds_at_once_make_one_switch(simulate, write):
     owner, others = Owner(simulate), []
@@ -165,6 +166,7 @@ def test_an_open_month_that_lacks_old_events_is_named_with_its_recount(simulate)
     assert [row["sum"]["amount"] for row in owner.rows()] == [701]
 
 
+@cases_in_ci(1)
 @pytest.mark.parametrize("how", ["deleted", "mirrored without them"])
 def test_no_answer_is_green_without_the_first_raw_records(simulate, how):
     owner = Owner(simulate)

@@ -7,6 +7,7 @@ import pytest
 from tests.simulation.flink.sources import Source
 from tests.simulation.meter import FORGETS, JANUARY
 from tests.simulation.owner import INLINE, REBUILD, Owner
+from tests.support.examples import cases_in_ci
 
 MONTHLY = '"monthly"\nkey = ["customer"]'
 
@@ -80,6 +81,7 @@ def test_a_mirror_that_begins_in_a_closed_month_is_refused_although_a_sum_has_ch
     assert owner.ask("query", "monthly", "--period", "jan", "--adjustments", expect=1)["rows"] == []
 
 
+@cases_in_ci(1)
 @pytest.mark.parametrize("offset", [0, 2], ids=["beginning", "end"])
 def test_the_view_tells_that_a_mirror_lacks_a_part_of_the_open_month(simulate, offset):
     owner = Owner(with_running_totals(simulate), has_past=False)

@@ -36,6 +36,7 @@ def test_a_replay_of_an_earlier_generation_counts_once(simulate, ids, is_during)
     owner.command("audit")
 
 
+@cases_in_ci(1)
 @pytest.mark.parametrize("ids", [INLINE, INGEST], ids=["inline", "ingest"])
 def test_a_replay_of_the_present_generation_may_have_any_age(simulate, ids):
     owner = Owner(simulate, f"{ids}\n{FORGETS}")

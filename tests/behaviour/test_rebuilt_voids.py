@@ -14,6 +14,7 @@ from surecount.operate.amend.fingerprints import digest_of, fingerprints
 from surecount.operate.rebuild import voids
 from tests.simulation.meter import BEHIND_INGEST
 from tests.simulation.owner import INGEST, INLINE, NO_IDS, REBUILD, Owner
+from tests.support.examples import cases_in_ci
 
 BY_CUSTOMER = 'event_id = ["customer", "id"]'
 BY_ORDER = 'event_id = "order"'
@@ -70,6 +71,7 @@ def amounts_at(owner, origins):
     return sorted(amounts[origin.offset] for origin in origins)
 
 
+@cases_in_ci(1)
 @pytest.mark.parametrize("ids", [INLINE, INGEST], ids=["inline", "ingest"])
 def test_all_records_of_a_void_id_stay_out_after_a_move_to_other_ids(simulate, ids):
     owner = with_void_copies(simulate, ids)
@@ -148,6 +150,7 @@ def test_a_record_that_would_share_its_new_id_with_a_void_one_is_named(simulate)
     assert carried(owner).not_found == ("shop.in:0:1",)
 
 
+@cases_in_ci(1)
 @pytest.mark.parametrize("loss", [None, "lose_state", "mirror"])
 def test_voids_of_earlier_releases_need_the_ledger_or_a_rebuild_by_their_rule(simulate, monkeypatch, loss):
     write_voids_as_released(monkeypatch)

@@ -219,6 +219,7 @@ def test_a_void_outlasts_its_adjustment_in_a_view_and_a_new_view_marks_the_total
     assert [(row["sum"]["amount"], row["incomplete"]) for row in so_far(monthly)] == [(107, True)]
 
 
+@cases_in_ci(1)
 @pytest.mark.parametrize(
     ("old", "new"),
     [(MONTHLY, MONTHLY + 'min = ["amount"]\n'), (MONTHLY, 'window = "1 week"\n'), ('name = "daily"', 'name = "days"')],

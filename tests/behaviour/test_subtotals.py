@@ -181,6 +181,7 @@ def test_the_fault_of_a_spool_is_found_in_subtotals(meter, later, kind):
     assert kinds(meter.ask("audit", expect=1)["differences"]) == {kind}
 
 
+@pytest.mark.release
 def test_a_void_and_its_proof_read_as_much_after_a_year_as_after_a_month(meter, monkeypatch):
     monkeypatch.setitem(Trail.__init__.__kwdefaults__, "steps", Steps(leaf=2, whole=4))  # as for a large topic
     meter.send(6)
@@ -419,6 +420,7 @@ def test_a_gap_in_march_leaves_january_proven(simulate):
     assert "--accept unaudited" in meter.refusal("close", *march)
 
 
+@cases_in_ci(1)
 @pytest.mark.parametrize("known", ["nothing", "all times are valid", "a time is invalid"])
 def test_a_recount_under_new_rules_skips_the_months_whose_subtotals_have_only_valid_timestamps(simulate, known):
     meter = make(simulate)

@@ -8,6 +8,7 @@ import pytest
 
 from surecount.operate.lifecycle import new_rules
 from tests.simulation.pipelines import forget_modules
+from tests.support.examples import cases_in_ci
 from tests.support.pipelines import PIPELINE, life_of, send
 
 PRICED = PIPELINE.replace(
@@ -38,6 +39,7 @@ def priced(simulate, tmp_path):
     return run
 
 
+@cases_in_ci(1)
 @pytest.mark.parametrize(
     ("new", "cause"),
     [

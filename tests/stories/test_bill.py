@@ -120,4 +120,4 @@ def test_the_manual_prints_what_it_shows(shared: Shared, tmp_path: Path) -> None
 
 
 def _wait_for(ask: Callable[[], Done], expected: list[str]) -> None:
-    wait_until(lambda: matches(ask(), expected), _ANSWER_S, "\n".join(expected), poll_s=1, seen=ask)
+    wait_until(lambda: matches(ask(), expected), _ANSWER_S, "\n".join(expected), poll_s=2, seen=ask)

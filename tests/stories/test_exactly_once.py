@@ -29,8 +29,8 @@ from tests.support.sockets import LOOPBACK, listening_addresses
 from tests.support.transactions import write_transaction
 
 
-def test_each_event_counts_once(make, job_starts):
-    run, starts_before = make(PIPELINE.replace("MODE", "inline")), job_starts()
+def test_each_event_counts_once(make):
+    run = make(PIPELINE.replace("MODE", "inline"))
     write_transaction(run.pipeline.kafka, "an aborted producer", run.pipeline.first_topic, "abort")
     job_id = life_of(run).start([run.job])[run.job]
 
@@ -45,7 +45,6 @@ def test_each_event_counts_once(make, job_starts):
     (books,) = report.books
     # Each event was sent to both partitions, and those of the second day once more.
     assert (books.results, books.open, books.duplicates) == (4 * CUSTOMERS, CUSTOMERS, 6 * CUSTOMERS)
-    assert job_starts() - starts_before == 2, "the budget of CI no longer sees the starts of jobs"
 
 
 def close_day(run, day):

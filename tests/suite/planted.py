@@ -122,7 +122,7 @@ FAULTS = {
         "np.minimum(first + day, after - 1)",
         "(first + day)",
         "unit/engine/test_calendar_windows.py",
-        "2024-02-29",
+        "months=1, anchor_ms=",
     ),
     "close-ignores-audit": Fault(
         "`close` freezes a period in which the audit finds a difference",
@@ -130,7 +130,7 @@ FAULTS = {
         "if report.balanced or not report.differences_in(period.begin, period.end):",
         "if True:",
         "behaviour/test_periods.py::test_open_windows_cut_windows_and_differences_are_refused",
-        "assert",
+        "as close-1",
     ),
     "partial-is-cleared": Fault(
         "a correction clears the view's mark `partial`",
@@ -143,8 +143,8 @@ FAULTS = {
     "end-of-window": Fault(
         "a record is on time for a window that has just closed",
         "surecount/engine/windowing/bucket_windows.py",
-        "is_late = page.times <= until",
-        "is_late = page.times < until",
+        "if combined.first_end <= until:",
+        "if combined.first_end < until:",
         "unit/engine/test_bucket_windows.py"
         "::test_results_and_corrections_agree_with_a_plain_model_and_no_window_closes_twice",
         "assert",

@@ -86,7 +86,10 @@ def main() -> None:
     assert folder, f"{tally.VARIABLE} names no folder"
     if missing := not_run(noted(folder)):
         sys.exit(f"no test has run these commands with success, in the simulation or in a story: {', '.join(missing)}")
-    print(f"each command has run, and the tests have started {job_starts.count(folder)} of {job_starts.BUDGET} jobs")
+    starts = job_starts.count(folder)
+    if not starts:
+        sys.exit("tests/support/job_starts.py no longer sees the starts of jobs")
+    print(f"each command has run, and the tests have started {starts} jobs; the limit is {job_starts.BUDGET}")
 
 
 if __name__ == "__main__":

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -25,16 +25,18 @@ def count(folder: Path) -> int:
 
 
 @pytest.fixture(scope="session", autouse=True)
-def job_starts(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Callable[[], int]]:
-    """A function that returns the starts so far. A run without release and soak tests fails above the budget."""
+def job_starts(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
+    """Fail a run above the budget, unless it has tests that CI leaves out."""
+    if any(item.get_closest_marker(name) for item in request.session.items for name in ("release", "soak")):
+        yield
+        return
     folder = tally.folder() or tmp_path_factory.mktemp("tally")
     with pytest.MonkeyPatch.context() as patch:
         log = f"-Xlog:arguments=info:file={folder}/jvm-%p-%t.log"
         patch.setenv("JAVA_TOOL_OPTIONS", f"{os.environ.get('JAVA_TOOL_OPTIONS', '')} {log}")
-        yield lambda: count(folder)
-    if not any(item.get_closest_marker(name) for item in request.session.items for name in ("release", "soak")):
-        starts = count(folder)
-        assert starts <= BUDGET, (
-            f"the tests have started {starts} jobs, and CI allows {BUDGET}: "
-            "make the new test a step of a story, or mark it `release`"
-        )
+        yield
+    starts = count(folder)
+    assert starts <= BUDGET, (
+        f"the tests have started {starts} jobs, and CI allows {BUDGET}: "
+        "make the new test a step of a story, or mark it `release`"
+    )

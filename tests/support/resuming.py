@@ -1,4 +1,4 @@
-"""``pytest --resume FILE`` notes the tests that pass, and leaves out those of an earlier run with that file.
+"""A plugin of pytest. ``--resume=FILE`` notes the tests that pass, and leaves out those of an earlier run.
 
 Tests of one module may build on each other, so a module is left out only if all its chosen tests have passed.
 """
@@ -10,8 +10,17 @@ from pathlib import Path
 import pytest
 
 
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--resume", type=Path, metavar="FILE", help="leave out what has passed in a run with this file")
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    if file := config.getoption("--resume"):
+        config.pluginmanager.register(Resuming(file))
+
+
 class Resuming:
-    """A plugin. It writes each note at once, so a killed run loses only the module that it was in."""
+    """It writes each note at once, so a killed run loses only the module that it was in."""
 
     def __init__(self, file: Path) -> None:
         file.parent.mkdir(parents=True, exist_ok=True)

@@ -1,4 +1,4 @@
-"""The folder in which the processes of one run of tests note what they have started. `.ci/run` names one for all."""
+"""The folder in which the processes of one run of tests note what they have run. `.ci/run` names one for all."""
 
 from __future__ import annotations
 

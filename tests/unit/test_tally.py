@@ -1,6 +1,7 @@
 """What CI checks of its own run, and how the release suite is resumed."""
 
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -10,6 +11,7 @@ import pytest
 from surecount._util.places import PROJECT
 from tests.support import commands_run, job_starts, tally
 from tests.support.commands import run_command
+from tests.support.environment import FEW_EXAMPLES
 from tests.support.examples import full_suite_only
 from tests.support.terminal import invoke
 
@@ -22,12 +24,13 @@ def folder(tmp_path, monkeypatch):
     return tmp_path
 
 
-def run_pytest(folder, *arguments):
+def run_pytest(folder, *arguments, **variables):
     """Run the files of a folder with the project's settings and hooks."""
     command = [sys.executable, "-m", "pytest", "-q", "-c", PROJECT / "pyproject.toml", "-p", "tests.conftest"]
     return subprocess.run(
         [*command, "-p", "no:cacheprovider", f"--rootdir={folder}", folder, *arguments],
-        cwd=folder, env=os.environ | {"PYTHONPATH": str(PROJECT)}, capture_output=True, text=True, check=False,
+        cwd=folder, env=os.environ | {"PYTHONPATH": str(PROJECT), "PYTEST_ADDOPTS": "", **variables},
+        capture_output=True, text=True, check=False,
     )  # fmt: skip
 
 
@@ -57,11 +60,21 @@ def test_ci_fails_for_a_skip_and_for_too_many_starts_and_leaves_out_the_markers(
     assert "1 failed, 2 deselected" in printed
 
 
+def test_ci_repeats_only_what_make_test_has_skipped_or_shortened(folder):
+    marks = "from tests.support.examples import"
+    (folder / "test_a.py").write_text(
+        f"{marks} full_suite_only\ndef test_same(): 1\n@full_suite_only\ndef test_slow(): 1"
+    )
+    (folder / "test_b.py").write_text(f"{marks} examples\ndef test_drawn(): examples(100)")
+    assert "2 passed, 1 skipped" in run_pytest(folder, **{FEW_EXAMPLES: "1"}).stdout
+    assert re.findall(r"PASSED \S+::(\w+)", run_pytest(folder, "-rp").stdout) == ["test_slow", "test_drawn"]
+
+
 def test_a_resumed_run_repeats_only_the_modules_that_have_not_passed(folder):
     (folder / "test_a.py").write_text("def test_passes(): pass\n")
     killed_once = "def test_killed():\n    if not os.path.exists('killed'):\n        os.mkdir('killed'), os._exit(9)\n"
     (folder / "test_b.py").write_text(f"import os\ndef test_passes(): pass\n{killed_once}")
-    killed, resumed, again = (run_pytest(folder, "--resume", "passed") for _ in range(3))
+    killed, resumed, again = (run_pytest(folder, "-p", "tests.support.resuming", "--resume=resumed") for _ in range(3))
     assert (killed.returncode, resumed.returncode, again.returncode) == (9, 0, 0)
     assert "2 passed, 1 deselected" in resumed.stdout
     assert "3 tests have passed before" in again.stdout

@@ -255,6 +255,7 @@ def cost_of_an_id(path, monkeypatch, rate):
     return {name: amount / len(meter.rows) for name, amount in cost.items()}
 
 
+@pytest.mark.release
 @full_suite_only
 @pytest.mark.parametrize("rates", [(1, 10), pytest.param((1, 10, 100), marks=full_suite_only)], ids=str)
 def test_an_id_costs_the_same_at_any_rate(tmp_path, monkeypatch, rates):

@@ -53,6 +53,7 @@ def batch(values: Any, keys: Any = None, time_ms: int = 1) -> Columns:
     return Columns(np.arange(rows), np.full(rows, time_ms), fields)
 
 
+@pytest.mark.release
 @full_suite_only
 def test_a_hot_key_with_ten_million_values_is_never_in_memory(tmp_path: Path) -> None:
     store = DiskStore(tmp_path)

@@ -315,6 +315,7 @@ def test_an_id_takes_under_4_bytes_in_memory_and_in_a_restore_and_an_old_copy_re
     assert store.read < 35 * 100_000, "copies in their first order share pages"
 
 
+@pytest.mark.release
 @full_suite_only
 def test_remembered_ids_take_no_memory_and_a_day_that_is_sent_again_reads_only_that_day():
     store, count, a_day = MeteredStore(), 1_000_000, 100_000
@@ -338,6 +339,7 @@ def test_remembered_ids_take_no_memory_and_a_day_that_is_sent_again_reads_only_t
         assert (store.reads < 20, store.read < 600_000) == (True, True), "any other old record reads a few pages"
 
 
+@pytest.mark.release
 @full_suite_only
 @pytest.mark.parametrize("remember", [None, 2 * HOUR])
 def test_old_pages_are_deleted_in_steps_even_with_event_times_far_ahead(remember):

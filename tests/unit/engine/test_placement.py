@@ -117,6 +117,7 @@ def test_the_counts_of_buckets_are_those_of_the_keys(seed, name):
     assert buckets_by_subtask(name, buckets, key_groups, parallelism) == [counts[index] for index in range(parallelism)]
 
 
+@pytest.mark.release
 @full_suite_only
 def test_the_largest_layout_has_keys_that_fit_an_int32():
     largest = keys(EVEN, 4096, 32768)

@@ -17,7 +17,7 @@ from surecount.model import config
 from surecount.operate.lifecycle.local_job import END, LocalJob
 from surecount.testing import Outcome, Record, Reject, Watermark, run
 from surecount.testing.records import as_batch
-from tests.support.examples import few_cases
+from tests.support.examples import cases_in_ci, few_cases
 
 START_MS = 1_700_000_000_000
 MEASURES = {"sum": ["n", {"field": "x", "type": "float"}], "max": ["n"], "avg": ["n"], "latest": ["n"]}
@@ -100,6 +100,7 @@ def pipeline_of(source):
     return config.parse(data, "tried.toml")
 
 
+@cases_in_ci(4)
 @few_cases(1)
 @pytest.mark.parametrize("seed", range(3))
 @pytest.mark.parametrize("source", SOURCES)

@@ -134,6 +134,7 @@ def test_the_records_of_a_large_number_are_not_handled_one_by_one(ids, judge, mo
     assert 0 < len(calls) < 30
 
 
+@pytest.mark.release
 @full_suite_only
 def test_a_record_takes_little_memory(monkeypatch):
     def peak_bytes(world):

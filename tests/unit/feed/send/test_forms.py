@@ -373,6 +373,7 @@ def test_a_record_without_an_end_is_refused_early(lines, monkeypatch, start):
         lines(content)
 
 
+@pytest.mark.release
 @full_suite_only
 @pytest.mark.parametrize("form", ["csv", "document"])
 def test_memory_does_not_grow_with_the_file(tmp_path, form):

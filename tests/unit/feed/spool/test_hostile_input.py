@@ -11,6 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import psutil
+import pytest
 import requests
 import zstandard
 
@@ -47,6 +48,7 @@ def cases():
     yield "escapes", filled(b'\\"', b'{"k":"'), JSON, "gzip", 200
 
 
+@pytest.mark.release
 @full_suite_only
 def test_each_request_is_answered_within_seconds_under_a_cap_on_memory(tmp_path):
     file = tmp_path / "shop.toml"
