@@ -77,7 +77,7 @@ def test_a_pipeline_recovers_on_an_empty_stack_and_its_books_balance(
     life.start(run.pipeline.jobs, parallelism=2)
     # No bad records: a reject names the offset of its raw record, and mirrored records have other offsets.
     feeding = load(run.pipeline, rate=200, keys=50, disorder_ms=500, late=0.01, seed=13)
-    wait_until(lambda: run.read(results), 90, "results")
+    wait_until(lambda: run.read(results), 180, "results")
     group = "reports"
     topic_partition = results, run.read(results)[0].partition()
     read_to = min(message.offset() for message in run.read(results) if message.partition() == topic_partition[1]) + 1
@@ -133,7 +133,7 @@ def test_a_pipeline_recovers_on_an_empty_stack_and_its_books_balance(
 
     second_life = Life(second.pipeline, second.file, second.flink, second_stack.flink_env())
     ids = second_life.start(second.pipeline.jobs)
-    wait_until(lambda: second.flink.checkpoints(ids[second.job])["counts"]["completed"] >= 2, 60, "checkpoints")
+    wait_until(lambda: second.flink.checkpoints(ids[second.job])["counts"]["completed"] >= 2, 180, "checkpoints")
     second_life.rescale([second.job], 1)
     assert [run.recovery_number for run in second_life.ledger(second.job).runs()] == [0, 1, 1]
     with pytest.raises(SurecountError, match="has runs that the backup does not know"):

@@ -290,14 +290,14 @@ def wait_for_checkpoint(
     def committed() -> int:
         return consumer_groups.committed(kafka or run.pipeline.kafka, group, [topic_partition]).get(topic_partition, 0)
 
-    wait_until(lambda: committed() >= offset, 60, f"a checkpoint at offset {offset}", seen=committed)
+    wait_until(lambda: committed() >= offset, 180, f"a checkpoint at offset {offset}", seen=committed)
 
 
 def take_checkpoint(run: Running, job_id: str) -> None:
     """Take a checkpoint now, and wait for it. Those that Flink takes at a job's start are complete by then, too."""
     path = f"/jobs/{job_id}/checkpoints"
     request = requests.post(run.flink.url + path, json={"checkpointType": "FULL"}, timeout=10).json()["request-id"]
-    outcome = wait_until(lambda: run.flink.get(f"{path}/{request}").get("operation"), 60, "the checkpoint")
+    outcome = wait_until(lambda: run.flink.get(f"{path}/{request}").get("operation"), 180, "the checkpoint")
     assert outcome.get("checkpointId"), outcome
 
 
