@@ -1,4 +1,4 @@
-"""What the product relies on in Kafka's clients. tests/real/broker/ runs the same on a real broker."""
+"""What the product relies on in Kafka's clients. tests/stories/ runs the same on a real broker."""
 
 from __future__ import annotations
 
