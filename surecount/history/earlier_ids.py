@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
+from surecount.history.earlier_filters import ParsingFirst
 from surecount.history.journal.entries import Recount
 from surecount.history.versions import ConfigVersion
 from surecount.model.config import Pipeline
@@ -15,16 +16,14 @@ from surecount.model.config.stored import pipeline_of
 from surecount.model.spec import Spec
 
 
-class _TakingEmptyIds(Pipeline):
+class _TakingEmptyIds(ParsingFirst):
     def spec(self) -> Spec:
         return replace(super().spec(), takes_empty_ids=True)
 
 
 def taking_empty_ids(stored: Pipeline) -> Pipeline:
     """Return a stored configuration as those releases have read it."""
-    taking = _TakingEmptyIds.model_construct(stored.model_fields_set, **dict(stored))
-    taking.__pydantic_private__ = dict(stored.__pydantic_private__ or {})  # found and retired topics
-    return taking
+    return _TakingEmptyIds.of(stored)
 
 
 def is_of_earlier_release(entry: Recount, versions: Sequence[ConfigVersion]) -> bool:

@@ -15,6 +15,7 @@ from surecount.cluster.kafka.markers import may_be_markers
 from surecount.cluster.kafka.record_limits import limits_of
 from surecount.errors import SurecountError
 from surecount.history import earlier_ids
+from surecount.history.earlier_filters import ParsingFirst
 from surecount.history.evidence.rules import Rules
 from surecount.history.stores import store_of
 from surecount.history.versions import ConfigVersion, History, LostAtStart, Moment, Past
@@ -119,12 +120,16 @@ def versions(job: Job, runs: Sequence[Run]) -> list[ConfigVersion]:
         spec = pipeline.aggregate_spec() if job.kind == "aggregate" else pipeline.spec()
         remember = pipeline.source.remember if job.kind == pipeline.reading_job.kind else None
         has_earlier_ids = bool(spec.event_id) and run.has_earlier_ids
+        parses_first = bool(spec.envelope_filters) and run.parsed_first
         if has_earlier_ids:
             pipeline = earlier_ids.taking_empty_ids(pipeline)
+        elif parses_first:
+            pipeline = ParsingFirst.of(pipeline)
         is_recorded = run.adopted is None
         limits = run.limits, pipeline.sink.max_record
         has_short_sets = job.kind == "aggregate" and is_recorded and _has_short_sets(run, spec)
-        rules = spec, limits, run.zones, remember, has_earlier_ids, run.code.digest, is_recorded, has_short_sets
+        of_release = has_earlier_ids, has_short_sets, parses_first
+        rules = spec, limits, run.zones, remember, run.code.digest, is_recorded, of_release
         if rules != last:
             begin = {(topic, partition): max(0, offset) for topic, partition, offset in run.offsets}
             # A recovery from a backup appends the outputs of earlier runs again.

@@ -446,6 +446,7 @@ class Spec:
     - ``transform``: makes events of records. All rules about fields then apply to these events.
     - ``takes_empty_ids``: whether an empty event id is valid, as in the releases up to 0.3.0. It is no setting.
     - ``cloudevents``: set if records are CloudEvents, and no function of the user decodes them.
+    - ``parses_first``: whether a bad value is rejected whatever its envelope is, as up to 0.6.0. It is no setting.
     """
 
     aggregates: tuple[Aggregate, ...]
@@ -465,6 +466,7 @@ class Spec:
     transform: Transform | None = None
     takes_empty_ids: bool = dataclass_field(default=False, repr=False, compare=False)
     cloudevents: CloudEvents | None = None
+    parses_first: bool = dataclass_field(default=False, repr=False, compare=False)
 
     @property
     def format(self) -> Format:
@@ -524,6 +526,18 @@ class Spec:
     def filters(self) -> tuple[Condition, ...]:
         """The conditions of all ``where`` lists: the source's, then each aggregate's."""
         return (*self.where, *(condition for aggregate in self.aggregates for condition in aggregate.where))
+
+    @cached_property
+    def envelope_filters(self) -> tuple[tuple[Condition, ...], ...]:
+        """For each aggregate, the conditions on key, headers, topic and partition: the source's, and its own.
+
+        It is empty unless these alone can exclude a record from all aggregates.
+        """
+        filters = tuple(
+            tuple(condition for condition in (*self.where, *aggregate.where) if condition.field.place.kind != "value")
+            for aggregate in self.aggregates
+        )
+        return filters if all(filters) and not self.parses_first else ()
 
     @cached_property
     def named(self) -> tuple[Field, ...]:

@@ -53,7 +53,8 @@ class Arrivals:
         judged = truth.judge_columns(values, timestamps, envelopes)
         if self._relayed and None in values:
             emptied = (row for row, value in enumerate(values) if value is None and self._is_emptied(messages[row]))
-            take_out(judged, [*emptied], RECORD_TOO_LARGE)
+            needed = [row for row in emptied if not self._is_excluded(truth, messages[row])]
+            take_out(judged, needed, RECORD_TOO_LARGE)
         return timestamps, judged
 
     def timestamps(self, runs: Sequence[Run]) -> list[int]:
@@ -90,6 +91,10 @@ class Arrivals:
     def _is_emptied(self, message: Message) -> bool:
         """Whether a relay has copied a record without its value, which was too large."""
         return message.topic() in self._relayed and f"{PREFIX}size" in headers_of(message)
+
+    def _is_excluded(self, truth: Truth, message: Message) -> bool:
+        """Whether a relay's copy has the whole envelope of its record, and is filtered for it."""
+        return f"{PREFIX}omitted" not in headers_of(message) and truth.exclusions.excludes(self._envelope(message))
 
 
 def offsets_of(run: Run) -> Ints:

@@ -14,6 +14,7 @@ import numpy as np
 import pyarrow as pa
 
 from surecount.audit.records import cloudevents, fast_json, reasons, sizes, stated_scales
+from surecount.audit.records.exclusions import Exclusions
 from surecount.audit.records.json_paths import JsonPaths
 from surecount.audit.records.judged import Judged, Verdict
 from surecount.audit.records.plans import plan
@@ -48,6 +49,7 @@ class Truth:
         self._decode = None if spec.decode is None else load(spec.decode)
         self._by_batch = getattr(self._decode, "surecount_batch", False) is True
         self._reader = Reader(spec, dotted=self._by_batch)
+        self.exclusions = Exclusions(self._reader)
         transform = spec.transform
         wanted = Wanted.of(spec, spec.used, whole=transform is not None and transform.reads_arrays)
         in_base64 = [field for field in spec.used if field.is_base64 and field.place.kind == "value"]
@@ -177,6 +179,9 @@ class Truth:
             return rejected.reason
 
     def _judge_size(self, value: bytes | None, envelope: Envelope) -> Verdict | None:
+        """The verdict on a record whose value is not read, because of its envelope or its size."""
+        if self.exclusions.are_possible and self.exclusions.excludes(envelope):
+            return FILTERED
         if value is None and not (self._events and cloudevents.is_event_without_value(envelope)):
             return FILTERED if self.spec.where else reasons.TOMBSTONE
         if len(value or b"") > self.spec.max_value_bytes:

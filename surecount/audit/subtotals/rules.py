@@ -95,7 +95,11 @@ class Rules:
         pipeline = version.pipeline
         limits = sorted(version.limits.items()), pipeline.sink.max_record
         windows = [self._plans.all[own].window for own, _ in self._plans.by_version[number]]
-        return _hashed((count_version, pipeline.aggregate_spec(), pipeline.is_inline, limits, windows), left_out)
+        spec = pipeline.aggregate_spec()
+        # Up to 0.6.0, such filters left bad values to be rejected. The subtotals of those runs keep their digest, and
+        # so outlive the upgrade: Kafka may no longer have the records to count them again.
+        since_0_7 = ["envelope first"] if spec.envelope_filters else []
+        return _hashed((count_version, spec, pipeline.is_inline, limits, windows, *since_0_7), left_out)
 
 
 def _with_code(digest: str, code: str) -> str:
@@ -118,8 +122,8 @@ def digest_of(*parts: object) -> str:
 
 
 def _hashed(parts: tuple[object, ...], left_out: Sequence[str] = ()) -> str:
-    # Each machine reaches a schema registry in its own way.
-    return xxh3_128_hexdigest(repr(_plain(parts, ("registry", *left_out))).encode())
+    # Each machine reaches a schema registry in its own way. `Rules._digest` says how `parses_first` counts.
+    return xxh3_128_hexdigest(repr(_plain(parts, ("registry", "parses_first", *left_out))).encode())
 
 
 def _plain(value: Any, left_out: Sequence[str]) -> Any:

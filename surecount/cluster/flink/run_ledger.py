@@ -193,6 +193,11 @@ class Run:
         return self.versions.get("surecount", "0.1.").startswith(("0.1.", "0.2.", "0.3.", "0.4.", "0.5."))
 
     @property
+    def parsed_first(self) -> bool:
+        """Whether its release rejected a bad value although a ``where`` on the envelope excluded the record."""
+        return self.versions.get("surecount", "0.1.").startswith(("0.1.", "0.2.", "0.3.", "0.4.", "0.5.", "0.6."))
+
+    @property
     def writes_remainders(self) -> bool:
         """Whether its release is known to write the remainders of float sums."""
         return not self.versions.get("surecount", "0.1.").startswith(("0.1.", "0.2."))

@@ -11,10 +11,11 @@ import numpy.typing as npt
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from surecount.engine.fields.arrow_columns import to_list
+from surecount.engine.fields.arrow_columns import to_list, to_mask
 from surecount.engine.fields.reasons import RECORD_TOO_LARGE, RejectedError
 from surecount.engine.fields.record_batches import Int64s, SourceRecords, offsets_from_lengths
 from surecount.model.headers import (
+    OMITTED_HEADER,
     ORIGIN_HEADERS,
     PREFIX,
     RELAYED_HEADER,
@@ -214,7 +215,13 @@ def _stated_origin(headers: dict[str, bytes]) -> Origin | None:
     return Origin(pathway.decode("utf-8", "replace"), topic.decode("utf-8", "replace"), int(partition), int(offset))
 
 
-def check_has_values(arrived: Arrived) -> None:
-    """Raise RejectedError if a record was too large for its relay."""
-    if pc.any(pc.equal(arrived.headers.keys, SIZE_HEADER)).as_py():
+def check_has_values(arrived: Arrived, excluded: Sequence[int]) -> None:
+    """Raise RejectedError if a record was too large for its relay, unless its row is ``excluded`` by its envelope."""
+    if not pc.any(pc.equal(arrived.headers.keys, SIZE_HEADER)).as_py():
+        return
+    counts, names, _ = split_headers(arrived.headers)
+    rows = np.repeat(np.arange(len(counts)), counts)
+    emptied = rows[to_mask(pc.equal(names, SIZE_HEADER.encode()))]
+    # If the relay has left out the key or a header too, the envelope is no longer the producer's.
+    if pc.any(pc.equal(names, OMITTED_HEADER.encode())).as_py() or not np.isin(emptied, excluded).all():
         raise RejectedError(RECORD_TOO_LARGE, "a relay copied it without its value: it is larger than a sink can write")

@@ -31,6 +31,7 @@ class Columns:
     - ``wanted``: for each aggregate with a ``where``, by name, which of these records meet it.
     - ``filtered_rows``: the records that no aggregate wants; ``filtered_ms``: their event times, -1 if not valid.
     - ``has_events``: whether the entries are the events of a transform, so that rows may repeat.
+    - ``excluded_tombstones``: those of the filtered records that have no value, and that their envelope excludes.
     """
 
     rows: Int64s
@@ -40,6 +41,7 @@ class Columns:
     filtered_rows: Int64s = dataclasses.field(default_factory=_no_rows)
     filtered_ms: Int64s = dataclasses.field(default_factory=_no_rows)
     has_events: bool = False
+    excluded_tombstones: Sequence[int] = ()
 
     def timed(self) -> tuple[Int64s, Int64s]:
         """Return the rows and event times of all records that advance the watermark."""

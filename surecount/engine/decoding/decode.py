@@ -7,12 +7,16 @@ names the reason.
 
 With ``source.transform``, these rules apply to the events that :mod:`.transform` makes of records.
 
+A record that its envelope excludes (:mod:`.exclusion`) is never rejected, and no function of the user gets it. Its
+value is only asked for its event time, which moves the watermark.
+
 So neither the result for a record nor its cost depends on its layout or on the other records of the batch.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Any
@@ -21,7 +25,7 @@ import numpy as np
 import numpy.typing as npt
 import pyarrow as pa
 
-from surecount.engine.decoding import cloudevents, formats, sizes, transform, verdicts
+from surecount.engine.decoding import cloudevents, exclusion, formats, sizes, transform, verdicts
 from surecount.engine.decoding.column_rules import ColumnRules, ColumnSource, with_aliases
 from surecount.engine.decoding.columns import Columns, concat
 from surecount.engine.decoding.verdicts import Record, Verdict
@@ -106,8 +110,15 @@ class _Decoding:
         batch = self._batch
         is_left = np.ones(len(batch.values), bool)
         rows = ~self._is_tombstone & (self._sizes <= self._spec.max_value_bytes) & ~self._is_withheld
+        may_exclude = bool(self._spec.envelope_filters)
+        if may_exclude and self._spec.decode and self._is_excluded.any():
+            self._drop(self._without_values, np.arange(len(rows)), self._is_excluded, is_left)
+            rows = rows & ~self._is_excluded
         parts: Iterable[formats.Part] = map(self._with_aliases, self._format.parts(batch, rows))
         if function is not None:
+            if may_exclude and self._is_excluded.any():
+                parts = [self._drop_excluded(part, is_left) for part in parts]
+                rows = rows & ~self._is_excluded
             self._events = transform.Events(function, self._spec, self, [*parts], rows, batch.kafka_ms)
             for part in self._events.dropped():
                 self._drop(*part, is_left)
@@ -123,7 +134,30 @@ class _Decoding:
             if details := find(columns):
                 rejected += [Rejected(row, reason, detail) for row, detail in details.items()]
                 columns = columns.without([*details])
+        if may_exclude and batch.values.null_count:
+            tombstones = np.flatnonzero(self._is_tombstone & self._is_excluded)
+            columns = replace(columns, excluded_tombstones=tombstones.tolist())
         return columns, rejected
+
+    @cached_property
+    def _is_excluded(self) -> Bools:
+        """Which records their envelope excludes. Without a function of the user, only bad records make it necessary."""
+        kafka_ms = self._batch.kafka_ms
+        rules = ColumnRules(self._spec, self.source(self._without_values, np.arange(len(kafka_ms))), kafka_ms)
+        # A header that the JVM has withheld only seems to be missing.
+        return exclusion.are_excluded(self._spec, rules, lambda row: self.record({}, row)) & ~self._is_withheld
+
+    def _without_values(self, _field: Field) -> TokenColumn:
+        """Return a field of values that are not read: it is missing in all records."""
+        count = len(self._batch.values)
+        return Contents(pa.nulls(count, pa.binary()), np.ones(count, bool)).tokens()
+
+    def _drop_excluded(self, part: formats.Part, is_left: Bools) -> formats.Part:
+        """Filter the excluded records of a part, and return the part without them."""
+        are_dropped = part.are_read & self._is_excluded[part.rows]
+        if are_dropped.any():
+            self._drop(part.columns, part.rows, are_dropped, is_left)
+        return part._replace(are_read=part.are_read & ~are_dropped)
 
     def _with_aliases(self, part: formats.Part) -> formats.Part:
         """Aliases name fields of the record. So they are read first, and a transform's columns hide them."""
@@ -160,7 +194,7 @@ class _Decoding:
         return lambda field: of_values(field) if field.place.kind == "value" else of_envelopes(field)
 
     def _drop(self, source: ColumnSource, rows: Int64s, is_chosen: Bools, is_left: Bools) -> None:
-        """Filter records of which the transform has made no event."""
+        """Filter records that are excluded, or of which the transform has made no event."""
         time_ms, has_time = ColumnRules(self._spec, self.source(source, rows), self._batch.kafka_ms[rows]).times()
         time_ms = np.where(has_time, time_ms, -1)[is_chosen]
         self._pieces.append(replace(self._columns_of([]), filtered_rows=rows[is_chosen], filtered_ms=time_ms))
@@ -201,6 +235,8 @@ class _Decoding:
     def _verdicts(self, row: int) -> list[Verdict]:
         batch, spec = self._batch, self._spec
         value, size = batch.values[row].as_py() or b"", int(self._sizes[row])
+        if spec.envelope_filters and self._is_excluded[row]:
+            return [self._verdict_on_excluded(row, value, size)]
         if self._is_tombstone[row]:
             if spec.where:
                 return [verdicts.filtered(self.record({}, row), spec)]
@@ -213,6 +249,16 @@ class _Decoding:
         if self._events is not None:
             return self._events.verdicts(row)
         return [self._format.verdict(batch, row, value, lambda document: self.record(document, row))]
+
+    def _verdict_on_excluded(self, row: int, value: bytes, size: int) -> Verdict:
+        """Filter a record. A heartbeat still moves the watermark if it has a valid event time."""
+        spec, time_field = self._spec, self._spec.event_time.field
+        may_have_time = time_field is not None and time_field.place.kind == "value"
+        document: Mapping[str, Any] = {}
+        if may_have_time and not self._is_tombstone[row] and size <= spec.max_value_bytes:
+            with suppress(RejectedError):
+                document = self._format.document(self._batch, row, value)
+        return verdicts.filtered(self.record(document, row), spec)
 
     @cached_property
     def _values(self) -> list[bytes | None]:

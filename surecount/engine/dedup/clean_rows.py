@@ -26,7 +26,7 @@ def by_bucket(
 
     Raises RejectedError if a record's key and headers are too large, or if it was too large for its relay.
     """
-    check_has_values(arrived)
+    check_has_values(arrived, columns.excluded_tombstones)
     if len(columns.rows) == 0:
         return
     if pc.any(pc.equal(arrived.headers.keys, WITHHELD_HEADER)).as_py():

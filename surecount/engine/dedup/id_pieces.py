@@ -58,7 +58,7 @@ class Cutter:
 
     def __call__(self, columns: Columns, arrived: Arrived) -> Iterator[tuple[int, bytes]]:
         """Return a frame for each bucket that has records, which keep their order of arrival."""
-        check_has_values(arrived)
+        check_has_values(arrived, columns.excluded_tombstones)
         if not len(columns.rows):
             return
         records, read, buckets = columns.of_records(), arrived.read_at(), self._spec.buckets

@@ -15,6 +15,7 @@ from surecount.audit.count.state import State, Store
 from surecount.audit.follow import digest_files
 from surecount.audit.follow.id_files import OwnIds
 from surecount.audit.subtotals.rules import Rules
+from surecount.history.earlier_filters import ParsingFirst
 from surecount.history.versions import ConfigVersion
 from surecount.model import config
 from surecount.model.spec import NEVER
@@ -90,6 +91,13 @@ def test_cloudevents_of_0_4_0_are_counted_again_but_their_ids_still_hold():
     rules = rules_of({"format": "cloudevents"})
     assert of_0_4_0 not in rules.digests
     assert rules.earlier_digests[of_0_4_0] == 0
+
+
+def test_subtotals_of_0_6_0_with_a_filter_on_a_header_hold_only_for_its_own_runs():
+    of_0_6_0 = "7e59628e56fa7116da68597f8415c150"
+    [version] = rules_of({"where": [{"header": "type", "equals": "usage"}]}).versions
+    of_earlier_run, of_new_run = Rules([ConfigVersion(ParsingFirst.of(version.pipeline)), version]).digests
+    assert of_earlier_run == of_0_6_0 != of_new_run
 
 
 def test_the_ids_of_earlier_code_hold_for_local_times_too(monkeypatch):

@@ -25,6 +25,10 @@ OUTSIDE = [
     {"name": "a", "key": [{"kafka": "key"}, {"header": "n", "type": "int"}], "sum": ["amount"]},
     {"name": "b", "where": [{"header": "env", "prefix": "prod"}], "key": [{"kafka": "topic"}, {"kafka": "partition"}]},
 ]
+BY_ENVELOPE = [
+    {"name": "a", "where": [{"kafka": "topic", "equals": "two"}, {"kafka": "key", "prefix": "c"}], "key": [STATUS]},
+    {"name": "b", "where": [{"header": "type", "one_of": ["x", "y"]}], "key": [], "sum": ["amount"]},
+]
 
 
 def pipeline(aggregates, time, **source):
@@ -39,6 +43,8 @@ PIPELINES = {
     "offset": pipeline(BY_STATUS, {"format": "%d/%b/%Y:%H:%M:%S %z"}),
     "zone": pipeline(BY_STATUS, {"format": "%A %B %d %y %I:%M %p", "zone": "America/New_York"}),
     "outside": pipeline(OUTSIDE, {"unit": "us"}, lenient=True),
+    "by header": pipeline(BY_STATUS, {}, where=[{"header": "type", "equals": "usage"}]),
+    "by envelope": pipeline(BY_ENVELOPE, {}),
 }
 
 
