@@ -496,14 +496,11 @@ class Client:
         pipeline = with_past(places.located(self._pipeline, self._file), self._directory, self._flink, self._on_note)
         period = bounds.parse(pipeline, name, _text(since), _text(until), zone=zone, aggregates=aggregates)
         flink, past = cluster_and_history(pipeline, self._directory, self._flink, self._on_note)
-        closed = Closer(
+        return Closer(
             pipeline=pipeline, flink=flink, history=past, accept=accept, dry_run=dry_run, timeout_s=timeout_s,
             on_note=self._on_note, on_step=_log.info, audit_folder=Path(audit or self._directory / "audit"),
             fresh=fresh, recount_with=Recounter(self._pipeline, self._file, self._directory, self._flink),
         ).close(period, are_chosen=bool(aggregates))  # fmt: skip
-        for warning in closed.warnings:
-            self._on_note(warning)
-        return closed
 
     def periods(self) -> list[dict[str, Any]]:
         """List the closed periods. Each has the members of its statement's head, ``digest`` and ``proven``."""

@@ -11,7 +11,7 @@ from surecount._util.wording import plural
 from surecount.answers.view import places
 from surecount.cli.audit_runner import Parallelism, runner_for
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, parsed_option, print_json
-from surecount.cli.notes import print_note, print_warning
+from surecount.cli.notes import print_note
 from surecount.cli.periods import print_period
 from surecount.cluster.flink.code import check_decode
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY
@@ -53,8 +53,8 @@ def close(
 ) -> None:
     """Freeze a period, with its totals, a digest and the audit's verdict.
 
-    It exits with 0 only if the period is proven, or if --accept names the code of each doubt. It always refuses while
-    a window of the period is open, or if the audit finds a difference.
+    It exits with 0 only if the period is proven, or if --accept names the code of each doubt. It always refuses before
+    the period's end, while one of its windows is open, or if the audit finds a difference.
 
     `query --period NAME` then gives the same answer forever, and with --adjustments what came since.
     """
@@ -84,8 +84,6 @@ def close(
             runner=runner_for(pipeline, directory, flink, parallelism), recount_with=recounter,
             on_progress=lambda read, total: line.update(f"{steps[-1]}: {plural(read, 'offsets', of=total)}"),
         ).close(period, are_chosen=bool(aggregate))  # fmt: skip
-    for warning in closed.warnings:
-        print_warning(warning)
     if as_json:
         print_json(closed.to_dict())
     else:

@@ -121,7 +121,7 @@ def test_rows_come_from_the_view_once_kafka_has_deleted_them(shop: Shop) -> None
     store.close()
     assert "because of view.keep" in shop.run("close", *DAY, "--name", "kept", "--accept", "view_gaps", expect=1)
     assert [*read_journal(shop.pipeline).periods] == ["early", "day"]
-    gaps = ("--accept", "view_gaps", "--accept", "unaudited")
+    gaps = ("--accept", "view_gaps", "--accept", "unaudited", "--accept", "empty")
     rest = shop.json("close", *DAY, "--from", "2025-11-01T06:00", "--name", "rest", *gaps)
-    assert (rest["accepted"], rest["totals"]["usage"]["rows"]) == (["view_gaps", "unaudited", "no_ledger"], 0)
+    assert (rest["accepted"], rest["totals"]["usage"]["rows"]) == (["view_gaps", "unaudited", "empty", "no_ledger"], 0)
     assert shop.json("query", "--period", "rest", "--group-by", "month")["rows"] == []

@@ -4,7 +4,7 @@ Each has one home here, and every command asks it there. Where evidence is missi
 
 - :mod:`.input`: the records that were read are all that Kafka ever had for the period.
 - :mod:`.rules`: one set of rules has counted it.
-- :mod:`.once`: no event is in two bills, and a void event is in none.
+- :mod:`.once`: no event is in two bills, and a void event is in none. With :mod:`.unbilled`, none is between two.
 - :mod:`.exact`: no row is an estimate.
 - :mod:`.continuous`: what billing was told stays true.
 - :mod:`.whole`: no reject of the period is open.

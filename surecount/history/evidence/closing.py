@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from surecount._util.wording import plural
 from surecount.engine.windowing import window_bounds
-from surecount.history.evidence import exact, once, whole
+from surecount.history.evidence import exact, once, unbilled, whole
 from surecount.history.evidence.cures import Obstacle, recount_fix
 from surecount.history.evidence.doubts import Doubt
 from surecount.history.evidence.exact import PARTIAL
@@ -28,9 +28,9 @@ from surecount.model.spec import Window
 
 VIEW_GAPS = "view_gaps"
 _CODES_BY_PART = {
-    "input": (RECORDS_GONE, INCOMPLETE, UNAUDITED, VIEW_GAPS, OTHER_WINDOWS),
+    "input": (RECORDS_GONE, INCOMPLETE, UNAUDITED, VIEW_GAPS, OTHER_WINDOWS, unbilled.EMPTY),
     "rules": (NO_LEDGER, MIXED_RULES, PARTIAL, LEFT_OPEN),
-    "once": (once.COPIES, once.OVERLAP),
+    "once": (once.COPIES, once.OVERLAP, unbilled.GAP),
     "exact": tuple(map(exact.code_of, MARKS)),
     "whole": (whole.OPEN_REJECTS, whole.TOO_OLD, REJECTS_GONE),
 }
@@ -47,6 +47,7 @@ class PeriodFacts:
 
     - ``aggregates``: the names of all that the pipeline has.
     - ``view_gap``: names offsets that the view lacks, if the rows are from there.
+    - ``of_gaps``: the doubts about usage between two statements.
     - ``obstacle``: says why a recount cannot help.
     """
 
@@ -55,10 +56,17 @@ class PeriodFacts:
     aggregates: Collection[str]
     of_input: PeriodInput
     view_gap: str | None
+    has_rows: bool
+    of_gaps: Sequence[Doubt]
     rules: PeriodRules
     marked: exact.Marked
     rejects: whole.PeriodRejects
     obstacle: Obstacle
+
+    @property
+    def neighbours(self) -> once.Neighbours:
+        """The period among those that are closed."""
+        return neighbours_of(self.period, self.journal, self.aggregates)
 
 
 class Copies(NamedTuple):
@@ -136,6 +144,9 @@ def _of_input(facts: PeriodFacts, audit: AuditFacts | None) -> Iterator[Doubt]:
     code = next((doubt.code for doubt in facts.of_input.doubts), RECORDS_GONE if audit.lacking else UNAUDITED)
     for problem in audit.unchecked:
         yield Doubt(code, problem, AUDIT_FIX)
+    # Only after the audit: rows may also be missing since outputs are lost, and other bounds would not cure that.
+    if not facts.has_rows:
+        yield unbilled.of_empty(facts.neighbours)
 
 
 def _of_rules(facts: PeriodFacts, audit: AuditFacts | None) -> Iterator[Doubt]:
@@ -149,16 +160,16 @@ def _of_rules(facts: PeriodFacts, audit: AuditFacts | None) -> Iterator[Doubt]:
 
 
 def _of_once(facts: PeriodFacts, audit: AuditFacts | None) -> Iterator[Doubt]:
-    yield from neighbours_of(facts).doubts()
+    yield from facts.neighbours.doubts()
+    yield from facts.of_gaps
     if audit is not None and (copies := audit.copies) is not None:
         spans = [span._replace(begin=min(span.begin, max(0, copies.since))) for span in facts.period.spans]
         fix = partial(recount_fix, spans, facts.obstacle, facts.period.zone)
         yield from once.of_copies(copies.counted_twice, copies.differing, fix)
 
 
-def neighbours_of(facts: PeriodFacts) -> once.Neighbours:
-    """A period among those that are closed."""
-    period = facts.period
+def neighbours_of(period: Period, journal: Journal, present: Collection[str]) -> once.Neighbours:
+    """A period among those that are closed. ``present`` are the names of all aggregates of the pipeline."""
 
     def window_at(window: Window, ms: int) -> once.Interval:
         return once.Interval(window_bounds.start(window, ms), window_bounds.end(window, ms))
@@ -166,8 +177,8 @@ def neighbours_of(facts: PeriodFacts) -> once.Neighbours:
     return once.Neighbours(
         period=once.Interval(period.begin, period.end),
         windows={aggregate.name: partial(window_at, aggregate.window) for aggregate in period.aggregates},
-        statements=[*facts.journal.periods.values()],
-        present=facts.aggregates,
+        statements=[*journal.periods.values()],
+        present=present,
         shown=partial(shown, zone=period.zone),
     )
 

@@ -96,6 +96,16 @@ class Neighbours:
                     names[statement.name] = None
         return [*names]
 
+    def billing(self, aggregate: str) -> list[Close]:
+        """The statements that have billed an aggregate's events: its own, and its bridges."""
+        bridges = []
+        for bridge in self._bridges_of(aggregate):
+            # If the period's windows fit, no bridge was needed. It is then the first statement of another aggregate.
+            bounds = _times_of(bridge)
+            if any(window_at(bound).begin != bound for window_at in self.windows.values() for bound in bounds):
+                bridges.append(bridge)
+        return [*self._statements_of(aggregate), *bridges]
+
     def _statements_of(self, aggregate: str) -> list[Close]:
         """The statements that have billed an aggregate's events, also under a name that the pipeline no longer has.
 
@@ -161,7 +171,7 @@ class Neighbours:
         _, statement, bound, _ = conflicts[0]
         both = Interval(max(statement.begin, self.period.begin), min(statement.end, self.period.end))
         problem = (
-            f"the period overlaps {statement.name}: the events of {_names(conflicts)} {self._from_to(both)} would be "
+            f"the period overlaps {statement.name}: the events of {_names(conflicts)} {self.from_to(both)} would be "
             "in two statements"
         )
         billed = Interval(bound, bound)
@@ -171,12 +181,12 @@ class Neighbours:
             if not (has_own_part and self._is_billed(conflicts[0].aggregate, billed)):
                 return Doubt(OVERLAP, problem, self._bridge_fix(conflicts))
         own = Interval(billed.end, self.period.end) if bound == statement.end else Interval(self.period.begin, bound)
-        return Doubt(OVERLAP, problem, f"close only the rest: `{self._close_command(own)}`")
+        return Doubt(OVERLAP, problem, f"close only the rest: `{self.close_command(own)}`")
 
     def _gap_doubt(self, conflicts: Sequence[_Conflict]) -> Doubt:
         problem = (
             f"between {conflicts[0].statement.name} and the period, the events of {_names(conflicts)} "
-            f"{self._from_to(_bridge_of(conflicts))} would be in no statement"
+            f"{self.from_to(_bridge_of(conflicts))} would be in no statement"
         )
         return Doubt(OVERLAP, problem, self._bridge_fix(conflicts))
 
@@ -185,19 +195,21 @@ class Neighbours:
         bridge = _bridge_of(conflicts)
         names = [f"{conflict.aggregate}_bridge" for conflict in conflicts]
         recount = recount_command(Span(" --aggregate ".join(names), *bridge))
-        close = " --aggregate ".join([self._close_command(bridge), *names])
+        close = " --aggregate ".join([self.close_command(bridge), *names])
         anchor = to_rfc3339(bridge.begin - bridge.begin % 1000).removesuffix("Z")
         settings = f'window = "{format_duration(_bridge_window_ms(bridge))}" and anchor = "{anchor}"'
         return (
-            f"the windows have changed since {conflicts[0].statement.name}, so bill the time {self._from_to(bridge)} "
+            f"the windows have changed since {conflicts[0].statement.name}, so bill the time {self.from_to(bridge)} "
             f"on its own: copy the [[aggregate]] {_names(conflicts)} as {', '.join(names)}, without a zone and with "
             f"{settings}; run `surecount upgrade PIPELINE`, and once that time is over `{recount}` and `{close}`"
         )
 
-    def _close_command(self, times: Interval) -> str:
+    def close_command(self, times: Interval) -> str:
+        """The command that closes some times."""
         return f"surecount close PIPELINE --from {self.shown(times.begin)} --to {self.shown(times.end)} --name NAME"
 
-    def _from_to(self, times: Interval) -> str:
+    def from_to(self, times: Interval) -> str:
+        """Name some times for people."""
         return f"from {self.shown(times.begin)} to {self.shown(times.end)}"
 
 

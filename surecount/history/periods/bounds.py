@@ -187,6 +187,16 @@ def check_fits(period: Period) -> None:
         raise RefusedError(f"the bounds cut windows: {'; '.join(problems.values())}", hint)
 
 
+def check_over(period: Period, now_ms: int) -> None:
+    """Refuse a period that has not ended. A bounded run closes its windows early, and so may an event that is ahead."""
+    if now_ms < period.end:
+        now, end = (shown(ms, period.zone) for ms in (now_ms // 1000 * 1000, period.end))
+        raise RefusedError(
+            f"period {period.name} has not ended: it lasts until {end}, and now it is {now}",
+            "more events may come, so close it after its end; or check --to, which is exclusive",
+        )
+
+
 def check_closed(pipeline: Pipeline, period: Period, closed_until: int) -> None:
     """Refuse a period with a window that ends after ``closed_until``."""
     if closed_until >= period.end:

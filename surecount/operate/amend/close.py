@@ -36,7 +36,6 @@ from surecount.history.evidence.closing import (
     AuditFacts,
     PeriodFacts,
     doubts_before_audit,
-    neighbours_of,
     verdict_of,
 )
 from surecount.history.evidence.cures import recount_fix
@@ -56,7 +55,15 @@ from surecount.history.journal.parts import read_parts, write_statement
 from surecount.history.journal.reading import read_journal
 from surecount.history.journal.writing import append, retried
 from surecount.history.ledger import finished_run
-from surecount.history.periods.bounds import Period, RefusedError, check_closed, check_fits, check_same, shown
+from surecount.history.periods.bounds import (
+    Period,
+    RefusedError,
+    check_closed,
+    check_fits,
+    check_over,
+    check_same,
+    shown,
+)
 from surecount.history.periods.shapes import shape_of
 from surecount.history.periods.statement import Draft, summary
 from surecount.history.scope import Scope
@@ -65,6 +72,7 @@ from surecount.model.config import Pipeline
 from surecount.model.config.generations import REBUILD
 from surecount.operate.amend import close_candidate, close_findings, recount_plan
 from surecount.operate.amend.close_candidate import Candidate, Followed
+from surecount.operate.amend.close_gaps import GapSearch
 from surecount.operate.amend.close_recounts import Recounter, due_recounts
 from surecount.operate.amend.close_rejects import period_rejects
 from surecount.operate.amend.period_outputs import read_rows
@@ -86,18 +94,10 @@ class Closed:
     entry: Close
     is_new: bool
 
-    @property
-    def warnings(self) -> list[str]:
-        """What is no reason to refuse the period, but is likely a mistake."""
-        if any(totals["rows"] for totals in self.entry.totals.values()):
-            return []
-        return [f"period {self.entry.name} has no rows: check its bounds, and the pipeline's topics and filters"]
-
     def to_dict(self) -> dict[str, Any]:
         """The JSON object of ``surecount close --json``."""
         written = {} if self.entry.digest else dict.fromkeys(("closed_at", "entry", "digest"))
-        warnings = {"warnings": self.warnings} if self.warnings else {}
-        return summary(self.entry) | written | {"changed": self.is_new and not written} | warnings
+        return summary(self.entry) | written | {"changed": self.is_new and not written}
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -231,14 +231,18 @@ class Closer:
         if cut.closed_until < period.end and (stopped := stopped_jobs(self.pipeline, self.flink)):
             raise RefusedError(f"period {period.name} has open windows, and {stopped[0].name} does not run", _START)
         check_closed(self.pipeline, period, cut.closed_until)
+        check_over(period, clock.now_ms())
         return cut
 
     def _facts(
         self, period: Period, cut: Cut, journal: Journal, of_input: PeriodInput, draft: Draft, view: FromView | None
     ) -> PeriodFacts:
         obstacle = partial(recount_plan.obstacle, self.pipeline, cut, self.flink, journal, self.history)
+        rejects_of = partial(period_rejects, self.pipeline, journal, self.history, on_progress=self.on_progress)
+        gaps = GapSearch(self.pipeline, journal, partial(self._rows, cut=cut, journal=journal), rejects_of)
+        of_gaps = [*gaps.doubts(period)]
         self.on_step("reading rejects")
-        rejects = period_rejects(self.pipeline, journal, self.history, period, self.on_progress)
+        rejects = rejects_of(period)
         reasons = rejects.open + rejects.dismissed_reasons
         return PeriodFacts(
             period=period,
@@ -246,6 +250,8 @@ class Closer:
             aggregates=self.pipeline.spec().by_name,
             of_input=of_input,
             view_gap=close_candidate.view_gap(view),
+            has_rows=any(totals.rows for totals in draft.totals.values()),
+            of_gaps=of_gaps,
             rules=PeriodRules(self.pipeline, self.history, journal, period, reasons, obstacle),
             marked={name: totals.marked for name, totals in draft.totals.items()},
             rejects=rejects,
@@ -281,7 +287,7 @@ class Closer:
         check_accepted(doubts, self.accept, anyway="close it as it is", error=RefusedError)
 
     def _tell(self, verdict: Verdict, facts: PeriodFacts) -> None:
-        neighbours = neighbours_of(facts)
+        neighbours = facts.neighbours
         if not any(neighbours.doubts()) and (names := neighbours.nested()):
             self.on_note(f"the period shares events with {', '.join(names)}: bill them only once")
         for doubt in verdict.doubts:

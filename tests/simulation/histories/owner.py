@@ -28,7 +28,7 @@ _OLD = 10 * DAY
 """Far beyond the horizon."""
 _RESTORING = ("kill", "pause", "rescale", "upgrade", "rebuild", "outage")
 _CURED_BY_RECOUNTS = ("beyond_horizon", "partial", "mixed_rules", "left_open", "lower_bound")
-_UNCURED = [f"--accept={code}" for code in ("open_rejects", "rejects_gone", "unaudited")]
+_UNCURED = [f"--accept={code}" for code in ("open_rejects", "rejects_gone", "unaudited", "gap", "empty")]
 """The owner bills despite junk and deletions. The statement has each such doubt, and the model needs a cause for it."""
 
 

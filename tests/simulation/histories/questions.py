@@ -118,7 +118,7 @@ class Questions:
         summary = self._desk.ask("periods show", name)
         is_accepted = "beyond_horizon" in summary["accepted"]
         self._accepted_old[name] = {*self._model.were_too_old} if is_accepted else set()
-        says_so = {*summary["accepted"]} - {"unsettled", "lower_bound", "open_rejects", "unaudited"}
+        says_so = {*summary["accepted"]} - {"unsettled", "lower_bound", "open_rejects", "unaudited", "gap", "empty"}
         if summary["proven"] and summary["audit"]["rejects"]:
             raise Fault("a bill with open rejects is proven", summary)
         for line in summary["audit"]["unproven"]:

@@ -51,6 +51,8 @@ def facts(entries=(), is_recorded=True, **changes):
         aggregates=["hourly"],
         of_input=PeriodInput([], [], is_stuck=False),
         view_gap=None,
+        has_rows=True,
+        of_gaps=[],
         rules=PeriodRules(SHOP, history, journal, PERIOD, (), lambda _: None),
         marked={},
         rejects=NO_REJECTS,
