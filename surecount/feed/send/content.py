@@ -40,10 +40,11 @@ class Content:
         """Return the content after further lines."""
         content = self
         for records in batched(records_of(lines), _BATCH_RECORDS, strict=False):
-            content = content._with(records)
+            content = content.with_records(records)
         return content
 
-    def _with(self, records: Sequence[bytes]) -> Content:
+    def with_records(self, records: Sequence[bytes]) -> Content:
+        """Return the content after further records, as :func:`records_of` yields them."""
         total = self.records + len(records)
         samples = [*self.samples]
         while (number := 1 << len(samples)) <= total:

@@ -26,11 +26,12 @@ from surecount.errors import SurecountError
 from surecount.feed.encoders.parsing import MisfitError
 from surecount.feed.send.content import Content, records_of
 from surecount.feed.send.reading import LONGEST
+from surecount.feed.send.sketch import Sketch
 
 HEAD_BYTES = 64 << 10
 
-_VERSION = 3
-"""The version of a position. Version 2 lacks ``content``. Version 1 also lacks ``converted_from`` and a marker."""
+_VERSION = 4
+"""The version of a position. Version 3 lacks ``sketch``, 2 also ``content``, and 1 also ``converted_from``."""
 _BLOCK = 256 << 10
 _POLL_S = 0.1
 # A chunk is one transaction: small enough to be sent again, large enough to be worth a commit.
@@ -70,6 +71,7 @@ class Position:
 
     With ``converted_from``, the name of a format, these describe the lines that the input was converted to.
     ``content`` describes the records before it. It is None if a release up to 0.5.0 has begun the input.
+    ``sketch`` is a sample of these records. It lacks those that a release up to 0.6.0 has sent.
     """
 
     byte: int = 0
@@ -77,19 +79,25 @@ class Position:
     head: Head = field(default_factory=lambda: Head.of(b""))
     converted_from: str | None = None
     content: Content | None = field(default_factory=Content)
+    sketch: Sketch = field(default_factory=Sketch)
 
     def after(self, lines: list[bytes]) -> Position:
         """Return the position after further lines."""
         byte = self.byte + sum(map(len, lines))
-        content = None if self.content is None else self.content.followed_by(lines)
-        return Position(byte, self.line + len(lines), self.head.followed_by(lines), self.converted_from, content)
+        content, sketch = self.content, self.sketch
+        if content is not None:
+            records = [*records_of(lines)]
+            content, sketch = content.with_records(records), sketch.followed_by(records)
+        head = self.head.followed_by(lines)
+        return Position(byte, self.line + len(lines), head, self.converted_from, content, sketch)
 
     @property
     def metadata(self) -> str:
         """The metadata of the committed offset; the offset itself is ``byte``."""
         content = {"version": _VERSION, "line": self.line, "head": self.head.size, "blake2b": self.head.digest}
         records = None if self.content is None else asdict(self.content)
-        return json.dumps(content | {"converted_from": self.converted_from, "content": records})
+        described = {"converted_from": self.converted_from, "content": records, "sketch": str(self.sketch)}
+        return json.dumps(content | described)
 
     @classmethod
     def parse(cls, byte: int, metadata: str) -> Position:
@@ -102,7 +110,8 @@ class Position:
             if not (0 <= line <= byte and min(byte, 1) <= head <= min(byte, HEAD_BYTES)):
                 raise ValueError(f"{line} lines and a head of {head} bytes")
             records = None if content.get("content") is None else Content.parse(content["content"])
-            return cls(byte, line, Head(head, str(content["blake2b"])), content.get("converted_from"), records)
+            sketch = Sketch.parse(content.get("sketch", ""))
+            return cls(byte, line, Head(head, str(content["blake2b"])), content.get("converted_from"), records, sketch)
         except (ValueError, TypeError, KeyError) as error:
             raise SurecountError(
                 f"the committed position {byte} was not written by `surecount send`: {metadata!r}",

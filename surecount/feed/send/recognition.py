@@ -5,7 +5,8 @@ from __future__ import annotations
 import os
 import re
 import secrets
-from collections.abc import Callable, Sequence
+from bisect import bisect_left
+from collections.abc import Callable, Iterator, Sequence
 from hashlib import blake2b
 from itertools import islice
 from pathlib import Path
@@ -16,6 +17,7 @@ from surecount.feed.send.content import Content, digest_of, records_of
 from surecount.feed.send.lines import Input
 from surecount.feed.send.reading import LONGEST
 from surecount.feed.send.sent_files import SentFile
+from surecount.feed.send.sketch import hashes_of, is_mostly_repeated
 from surecount.feed.send.sources import Source
 
 IsKept = Callable[[SentFile], bool]
@@ -52,7 +54,11 @@ def continued(source: Source, files: Sequence[SentFile], is_kept: IsKept) -> Sen
 
 
 def _first(source: Source, records: int) -> Content:
-    return Content().followed_by(islice(records_of(source.from_start().lines(LONGEST)), records))
+    return Content().followed_by(islice(_records(source), records))
+
+
+def _records(source: Source) -> Iterator[bytes]:
+    return records_of(source.from_start().lines(LONGEST))
 
 
 def refuse_known(source: Source, files: Sequence[SentFile], is_kept: IsKept, *, has_ids: bool) -> None:
@@ -97,13 +103,38 @@ def _with_same_beginning(stream: Input, files: Sequence[SentFile], is_kept: IsKe
 
 
 def _overlapped(source: Source, content: Content, files: Sequence[SentFile], is_kept: IsKept) -> SentFile | None:
-    """Return an input that begins like this one, or most of whose samples are anywhere in this one."""
+    """Return an input that this one mostly repeats, in any order. Or one of those that have most of its records."""
+    kept = _kept(files, is_kept)
+    # 1. An earlier state of an input may be too small a part of it for its sketch.
+    for file in kept:
+        if content.records and file.content.may_continue(content):
+            return file
+    # 2. One pass finds the samples of all inputs. Its memory depends on their number, and not on this file's size.
+    if wanted := {sample for file in kept for sample in file.position.sketch.hashes}:
+        present = wanted.intersection(hashes_of(_records(source)))
+        sharing = [file for file in kept if not present.isdisjoint(file.position.sketch.hashes)]
+        for file in sharing:
+            if file.position.sketch.is_mostly_among(present):
+                return file
+        if is_mostly_repeated(content.records, present, [file.position.sketch for file in sharing]):
+            return max(sharing, key=lambda file: len(present.intersection(file.position.sketch.hashes)))
+    # 3. The notes of release 0.6.0 have no sketch.
+    return _with_most_samples(source, [file for file in kept if not file.position.sketch.packed])
+
+
+def _kept(files: Sequence[SentFile], is_kept: IsKept) -> list[SentFile]:
+    """Return the inputs that the raw topic may still have, the newest first."""
+    newest_first = sorted(files, key=lambda file: -file.at_ms)
+    # Kafka deletes the oldest records first, so a few requests settle it for the notes of years.
+    return newest_first[: bisect_left(newest_first, True, key=lambda file: not is_kept(file))]
+
+
+def _with_most_samples(source: Source, files: Sequence[SentFile]) -> SentFile | None:
+    """Return an input most of whose records number 1, 2, 4, 8 and so on are anywhere in this one."""
     wanted = {sample for file in files for sample in file.content.samples}
-    if not wanted:
-        return None
-    present = wanted.intersection(map(digest_of, records_of(source.from_start().lines(LONGEST))))
+    present = wanted.intersection(map(digest_of, _records(source))) if wanted else set()
     for file in files:
         samples = {*file.content.samples}
-        if (content.begins_like(file.content) or 2 * len(samples & present) > len(samples)) and is_kept(file):
+        if 2 * len(samples & present) > len(samples):
             return file
     return None

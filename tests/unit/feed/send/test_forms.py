@@ -347,7 +347,7 @@ def test_positions_have_a_version():
     assert Position.parse(8, released).converted_from is None
     assert Position.parse(8, Position.parse(8, released).metadata) == Position.parse(8, released)
     with pytest.raises(SurecountError, match="a newer version"):
-        Position.parse(8, released.replace("{", '{"version": 4, '))
+        Position.parse(8, released.replace("{", '{"version": 5, '))
 
 
 @pytest.mark.parametrize("form", ["lines", "document", "title", "indented array"])
