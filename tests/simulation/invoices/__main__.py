@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 import argparse
+import json
 import os
 import subprocess
 import sys
+import tempfile
 from collections import Counter
 from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from tests.simulation.histories.planted import plant
+from tests.simulation.invoices.drift.files import is_drifting
 from tests.simulation.invoices.planted import FAULTS
 from tests.simulation.invoices.rules import DEPLOYED, MODES
 from tests.simulation.invoices.team.files import TEAMS
@@ -28,6 +31,13 @@ def _seeds(text: str) -> range:
     return range(int(first), int(last or first) + 1)
 
 
+def _mode(text: str) -> str:
+    modes = (*MODES, *DEPLOYED, *TEAMS)
+    if text not in modes and not is_drifting(text):
+        raise argparse.ArgumentTypeError(f"choose from {', '.join(modes)}, or give one such as drift.priced.week")
+    return text
+
+
 def _parser() -> argparse.ArgumentParser:
     shared = argparse.ArgumentParser(add_help=False)
     shared.add_argument("--tell", action="store_true", help="print all commands and their messages")
@@ -35,6 +45,7 @@ def _parser() -> argparse.ArgumentParser:
     shared.add_argument("--only", default="", metavar="TEXT", help="run the histories whose line has this text")
     shared.add_argument("--log", type=Path, help="note each outcome in this file, and skip the histories that it has")
     shared.add_argument("--shard", default="1/1", metavar="K/N", help="run the K-th of N parts")
+    shared.add_argument("--counts", type=Path, help=argparse.SUPPRESS)  # a shard adds its counts to this file
     shared.add_argument("--processes", type=int, default=1, help="0 for one on each core; default: 1")
     shared.add_argument("--plant", choices=FAULTS, help="take one kind of evidence out of the product")
     parser = argparse.ArgumentParser(prog=COMMAND, description=__doc__)
@@ -49,9 +60,12 @@ def _parser() -> argparse.ArgumentParser:
     command = commands.add_parser("team", parents=[shared], help="the small team, which reads only exit codes")
     text = "seeds such as 1-300, or one behaviour such as late.hours; default: each behaviour alone"
     command.add_argument("which", nargs="?", default="", metavar="SEEDS|NAME", help=text)
+    command = commands.add_parser("drift", parents=[shared], help="producers that drift, and an owner who follows them")
+    text = "seeds such as 1-300, or one plan such as renamed_field; default: each named plan"
+    command.add_argument("which", nargs="?", default="", metavar="SEEDS|NAME", help=text)
     command = commands.add_parser("run", parents=[shared], help="the history that a failure names")
-    command.add_argument("mode", choices=(*MODES, *DEPLOYED, *TEAMS))
-    text = "two for each month, or three of the team; 'none', or joined by +"
+    command.add_argument("mode", type=_mode)
+    text = "two for each month, or three of the team; 'none', or joined by +. With drift, actions and dates"
     command.add_argument("moments", nargs="+", metavar="ACTIONS", help=text)
     command = commands.add_parser("again", parents=[shared], help="the histories that have failed")
     command.add_argument("file", type=Path, help="an earlier --log")
@@ -73,6 +87,8 @@ def _groups(options: argparse.Namespace) -> list[list[History]]:
         histories = sorted(map(plans.seeded, options.seeds))
     elif options.command == "team":
         histories = _of_team(options.which)
+    elif options.command == "drift":
+        histories = _of_drift(options.which)
     elif options.command == "again":
         failed = [line.split() for line, verdict in _logged(options.file).items() if not verdict.startswith("right")]
         histories = sorted(History(mode, tuple(moments)) for mode, *moments in failed)
@@ -91,6 +107,16 @@ def _of_team(which: str) -> list[History]:
     if which not in plans.ALONE:
         sys.exit(f"{which} is none of {', '.join(plans.ALONE)}")
     return [plans.alone(which)]
+
+
+def _of_drift(which: str) -> list[History]:
+    from tests.simulation.invoices.drift import plans
+
+    if which[:1].isdigit():
+        return sorted(map(plans.seeded, _seeds(which)))
+    if which and which not in plans.NAMED:
+        sys.exit(f"{which} is none of {', '.join(plans.NAMED)}")
+    return [*map(plans.named, [which] if which else plans.NAMED)]
 
 
 def _logged(file: Path | None) -> dict[str, str]:
@@ -123,10 +149,18 @@ def _print_by_cause(failed: Sequence[Outcome]) -> None:
                 print(f"  {COMMAND} run {failure.history}  # {_verdict(failure).removeprefix(f'{cause}: ')}")
 
 
+def _print_counts(counts: Counter[str]) -> None:
+    for what, count in sorted(counts.items()):
+        print(f"{count:>7,} {what}")
+
+
 def _in_processes(count: int, arguments: Sequence[str]) -> int:
-    command = [sys.executable, "-m", __package__, *arguments, "--processes", "1", "--shard"]
-    shards = [subprocess.Popen([*command, f"{number}/{count}"]) for number in range(1, count + 1)]
-    return int(any([shard.wait() for shard in shards]))  # noqa: C419 - wait for all
+    with tempfile.NamedTemporaryFile("r", encoding="utf-8") as counts:
+        command = [sys.executable, "-m", __package__, *arguments, "--processes", "1", "--counts", counts.name]
+        shards = [subprocess.Popen([*command, "--shard", f"{number}/{count}"]) for number in range(1, count + 1)]
+        codes = [shard.wait() for shard in shards]
+        _print_counts(sum((Counter(json.loads(line)) for line in counts), Counter[str]()))
+    return int(any(codes))
 
 
 def main(arguments: Sequence[str]) -> int:
@@ -142,23 +176,29 @@ def main(arguments: Sequence[str]) -> int:
     logged = _logged(options.log)
     histories = [history for group in _groups(options)[shard - 1 :: shards] for history in group]
     histories = [history for history in histories if options.only in str(history) and str(history) not in logged]
-    counts = Counter[str]()
-    failures_of_team = []
+    counts, happened = Counter[str](), Counter[str]()
+    failures = []
     for outcome in running.run(histories):
         counts[outcome.fault or _verdict(outcome)] += 1
+        happened += outcome.counts
         if options.log:
             with options.log.open("a", encoding="utf-8") as log:
                 log.write(f"{outcome.history}\t{_verdict(outcome)}\n")
         shown = _shortened(outcome) if outcome.fault and options.shorten else outcome
         if options.tell:
             print(*shown.story, shown.detail, sep="\n")
-        if shown.fault and options.command == "team":
-            failures_of_team.append(shown)
+        if shown.fault and options.command in ("team", "drift"):
+            failures.append(shown)
         elif shown.fault:
             print(f"{COMMAND} run {shown.history}  # {_verdict(shown)}", flush=True)
-    _print_by_cause(failures_of_team)
+    _print_by_cause(failures)
     summary = "".join(f"; {count:,} {what}" for what, count in counts.most_common())
     print(f"{len(histories):,} histories in {running.cpu_seconds():,.0f} CPU seconds{summary}")
+    if options.counts:
+        with options.counts.open("a", encoding="utf-8") as shared:
+            shared.write(f"{json.dumps(happened)}\n")
+    else:
+        _print_counts(happened)
     return int(any(not what.startswith("right") for what in counts))
 
 

@@ -7,6 +7,7 @@ from random import Random
 
 from tests.simulation.invoices.actions import ACTIONS, KINDS, NOTHING, kind_of
 from tests.simulation.invoices.changes import CHANGES
+from tests.simulation.invoices.drift.files import is_drifting
 from tests.simulation.invoices.losses import BREAK_THE_TRUTH
 from tests.simulation.invoices.planted import FINDERS
 from tests.simulation.invoices.rules import DEPLOYED, MODES
@@ -103,7 +104,7 @@ def shorter(history: History) -> Iterator[History]:
     """The history without its last month, without its first month if that is idle, and without each of its actions."""
     mode, moments = history
     month = MOMENTS if mode in TEAMS else 2
-    if len(moments) > month:
+    if len(moments) > month and not is_drifting(mode):
         yield History(mode, moments[:-month])
         if moments[:month] == (NOTHING,) * month:
             yield History(mode, moments[month:])

@@ -8,9 +8,11 @@ import pickle
 import pkgutil
 import random
 import shutil
+import sys
 import tempfile
 import time
 import traceback
+from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from importlib import import_module
@@ -26,19 +28,25 @@ from tests.simulation.flink import Cluster, sources
 from tests.simulation.histories.faults import Fault
 from tests.simulation.histories.running import less_work
 from tests.simulation.invoices.actions import act
+from tests.simulation.invoices.drift.files import is_drifting
+from tests.simulation.invoices.drift.life import DriftLife
+from tests.simulation.invoices.drift.trial import shorten_trial
 from tests.simulation.invoices.folders import read_files, write_files
 from tests.simulation.invoices.life import Life
 from tests.simulation.invoices.team.files import TEAMS
 from tests.simulation.invoices.team.life import TeamLife
+from tests.simulation.pipelines import forget_modules
 from tests.simulation.world import World
 
 _BATCH = 16
 """A job reads at most so many records of a partition at once, so a backlog has several batches."""
 _IMPORTED_LATE = ("surecount.jobs.recount", "surecount.jobs.ingest")
 
+AnyLife = Life | TeamLife | DriftLife
+
 
 class History(NamedTuple):
-    """The actions of each moment, from February on. A month has two moments. For the team, see its life."""
+    """The actions of each moment, from February on. A month has two moments. The team and drift: see their lives."""
 
     mode: str
     moments: tuple[str, ...]
@@ -55,6 +63,7 @@ class Outcome(NamedTuple):
     detail: str
     is_proven: bool
     story: list[str]
+    counts: Counter[str]
 
 
 def run(histories: Sequence[History]) -> Iterator[Outcome]:
@@ -65,13 +74,19 @@ def run(histories: Sequence[History]) -> Iterator[Outcome]:
         yield from _in_fork(_run_mode, mode, [*of_mode])
 
 
+def run_here(history: History) -> Outcome:
+    """Run one history in this process, as a test may."""
+    [outcome] = _run_mode(history.mode, [history])
+    return outcome
+
+
 def _run_mode(mode: str, histories: Sequence[History]) -> Iterator[Outcome]:
     with _new_life(mode) as (life, folder):
         yield from _after(life.begin, life, folder, histories, 0)
 
 
 @contextmanager
-def _new_life(mode: str) -> Iterator[tuple[Life | TeamLife, Path]]:
+def _new_life(mode: str) -> Iterator[tuple[AnyLife, Path]]:
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="surecount-invoices-")))
         world = stack.enter_context(World(1, folder))
@@ -79,14 +94,19 @@ def _new_life(mode: str) -> Iterator[tuple[Life | TeamLife, Path]]:
         stack.enter_context(less_work())
         patch = stack.enter_context(pytest.MonkeyPatch.context())
         patch.setattr(sources, "_ALL", _BATCH)
+        patch.setattr(sys, "path", [*sys.path])  # commands add the folder, for the user's modules
+        stack.callback(forget_modules, folder)
         if mode not in TEAMS:  # the trial of the first records starts a process for user code, which no team has
             patch.setattr("surecount.operate.lifecycle.rejected.warning_of_topics", lambda *_: "")
-        life = TeamLife(world, cluster, mode) if mode in TEAMS else Life(world, cluster, stack, mode)
-        yield life, folder
+        if is_drifting(mode):
+            shorten_trial(patch)
+            yield DriftLife(world, cluster, mode), folder
+        else:
+            yield TeamLife(world, cluster, mode) if mode in TEAMS else Life(world, cluster, stack, mode), folder
 
 
 def _after(
-    step: Callable[[], None], life: Life | TeamLife, folder: Path, histories: Sequence[History], done: int
+    step: Callable[[], None], life: AnyLife, folder: Path, histories: Sequence[History], done: int
 ) -> Iterator[Outcome]:
     """Take a step that these histories share, which ends ``done`` of their moments. Then take the rest of each."""
     fault, detail = _attempt(step)
@@ -96,9 +116,9 @@ def _after(
     going_on = []
     for history in histories:
         if fault:
-            yield Outcome(history, fault, detail, is_proven, life.owner.story)
+            yield Outcome(history, fault, detail, is_proven, life.owner.story, life.owner.counts)
         elif len(history.moments) == done:
-            yield Outcome(history, *_attempt(life.end), is_proven, life.owner.story)
+            yield Outcome(history, *_attempt(life.end), is_proven, life.owner.story, life.owner.counts)
         else:
             going_on.append(history)
     branches = [(moment, [*same]) for moment, same in groupby(going_on, lambda history: history.moments[done])]
@@ -106,10 +126,10 @@ def _after(
     for number, (moment, same) in enumerate(branches, 1):
 
         def live(moment: str = moment) -> None:
-            if isinstance(life, TeamLife):
-                life.act(moment)
-            else:
+            if isinstance(life, Life):
                 act(life, moment)
+            else:
+                life.act(moment)
             life.go_on()
 
         if number == len(branches):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shutil
 import time
+from collections import Counter
 
 from tests.simulation import commands
 from tests.simulation.commands import Done
@@ -14,7 +15,7 @@ from tests.simulation.world import World
 
 
 class Terminal:
-    """``story`` has all commands with their messages."""
+    """``story`` has all commands with their messages. ``counts`` are for the summary of many histories."""
 
     def __init__(self, world: World, cluster: Cluster, rules: Rules) -> None:
         self._world, self._cluster, self.rules = world, cluster, rules
@@ -22,6 +23,7 @@ class Terminal:
         self.states_generation = True
         self.has_accepted, self.has_proven_all = False, True
         self.story: list[str] = []
+        self.counts = Counter[str]()
 
     def write_files(self) -> None:
         folder = self._world.folder

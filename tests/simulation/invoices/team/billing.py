@@ -30,9 +30,10 @@ class Invoice:
                 self._bill(row)
 
     def _bill(self, row: Row) -> None:
-        customer = row["key"]["customer"]
+        [customer] = row["key"].values()
         self._lines[customer, "count"] += row["count"]
-        self._lines[customer, "tokens"] += row["sum"]["tokens"]
+        for name, amount in row["sum"].items():
+            self._lines[customer, name] += amount
         total = row.get("adjustment", {}).get("total", {})
         if "distinct" in total:
             self._lines[customer, "users"] = total["distinct"]["user"]
