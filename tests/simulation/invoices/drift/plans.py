@@ -18,7 +18,7 @@ SILENT_LOSSES = {
     "price_from_now": "drift.priced 01-08 price.now 01-14 customer.joins table.fitting 02-03",
     "revived_reject": "drift.no_ids 01-08 quotes rejects.settled 01-14 lenient 02-03",
     "unreadable_times": "drift 02-02 export 02-03",
-    "last_day": "drift.daily bounds.last_day 03-03",
+    "last_day": "drift.daily 01-14 bounds.last_day 03-03",
     "restamped_retry": "drift.kafka_time.week 01-17 01-20 retry.restamped 02-03",
 }
 """With each of these, release 0.6.0 proves a wrong invoice, and no command refuses."""
