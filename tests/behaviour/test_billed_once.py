@@ -95,7 +95,8 @@ def test_a_statement_says_how_far_back_ids_were_sought(simulate, ids, monkeypatc
 
     owner.skip_to("2025-04-02")
     monkeypatch.setattr(earlier, "LEAST_RECORDS", 0)
-    verdict = owner.ask("close", "--from", "2025-03-01", "--to", "2025-04-01", "--name", "mar")["audit"]
+    march = ("--from", "2025-03-01", "--to", "2025-04-01", "--name", "mar")
+    verdict = owner.ask("close", *march, "--accept", "gap")["audit"]
     assert verdict["copies"]["seen_from"] > "2025-02"
     assert any(verdict["copies"]["seen_from"] in note for note in verdict["notes"])
 
@@ -228,6 +229,7 @@ def test_code_that_moves_an_event_out_of_a_closed_period_needs_its_recount(simul
 
 def test_a_statement_names_a_view_that_was_down(simulate, monkeypatch):
     owner = Owner(simulate, has_past=False)
+    owner.send(1)
     owner.skip_to("2025-02-03")
     owner.command("view", "--once")
     assert not any("view" in note for note in owner.close("--dry-run")["audit"]["notes"])

@@ -139,7 +139,7 @@ def test_code_that_accepts_other_records_needs_only_a_recount(simulate):
 def test_another_event_time_needs_a_recount_of_the_closed_period_too(simulate):
     owner = Owner(simulate, has_past=False)
     skip_with_both_times(owner, "2025-02-03")
-    owner.close()
+    owner.close("--accept", "empty")
     owner.send(7, ordered=ms_of("2025-01-31T23:00:00Z"))
     owner.upgrade('field = "ts"', 'field = "ordered"')
     skip_with_both_times(owner, "2025-03-03")
@@ -185,7 +185,7 @@ def test_a_recount_by_rules_that_no_job_has_read_with_is_other_rules(simulate):
 
     assert "was counted by other rules (source)" in owner.refusal(*CLOSE)
     owner.command("recount", *JANUARY, *REASON)
-    assert owner.close()["totals"]["monthly"]["sum"]["amount"] == 0
+    assert owner.close("--accept", "empty")["totals"]["monthly"]["sum"]["amount"] == 0
 
 
 def test_a_running_audit_takes_up_the_code_of_an_upgrade(simulate, monkeypatch):

@@ -260,7 +260,7 @@ def test_a_function_that_moves_an_event_needs_a_recount_of_the_closed_period(sim
     gateway.skip_to("2025-02-01")
     gateway.send(7, ordered=ms_of("2025-01-31T23:00:00Z"))
     gateway.skip_to("2025-02-03")
-    gateway.close()
+    gateway.close("--accept", "empty")  # by one of the two times, its only event is in February
     gateway.change(timed_by(then))
     gateway.skip_to("2025-03-03")
     gateway.command("recount", *FEBRUARY, "--reason", "a test", "--yes")

@@ -417,7 +417,7 @@ def test_a_gap_in_march_leaves_january_proven(simulate):
 
     assert meter.close("--audit", "follow")["audit"]["unproven"] == []
     march = ("--from", "2025-03-01", "--to", "2025-04-01", "--name", "mar", "--audit", "follow")
-    assert "--accept unaudited" in meter.refusal("close", *march)
+    assert "--accept unaudited" in meter.refusal("close", *march, "--accept", "gap")
 
 
 @cases_in_ci(1)
