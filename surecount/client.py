@@ -172,14 +172,16 @@ class Client:
         return plans
 
     def status(self, *, accept: Collection[str] = ()) -> Status:
-        """Ask Flink for the health of the jobs. A check that lacks a right is a problem, unless ``unchecked``."""
+        """Ask Flink for the health of the jobs.
+
+        A check that lacks a right is a problem, unless ``accept`` has ``unchecked:CHECK``, or ``unchecked`` for all.
+        """
         from surecount.cluster.flink.rest import Flink
         from surecount.operate.doctor import health
-        from surecount.operate.doctor.findings import needs_all
         from surecount.operate.lifecycle.clusters import flink_url
 
         names = {job.name for job in self._pipeline.jobs}
-        listed = health.of_jobs(Flink(flink_url(self._directory, self._flink)), names, is_strict=needs_all(accept))
+        listed = health.of_jobs(Flink(flink_url(self._directory, self._flink)), names, accept=accept)
         newest = {job.name: job for job in reversed(listed)}
         is_running = {name for name, job in newest.items() if job.state == "RUNNING"} == names
         return Status(tuple(newest.values()), is_running, tuple(text for job in listed for text in job.problems))
@@ -231,7 +233,7 @@ class Client:
 
         Each check has ``id``, ``state``, ``findings``, ``why`` and ``mend``. Its state is ``ok``, ``unknown``,
         ``warn``, ``broken`` or ``fail``; the command exits with 1 for the last two. A check that lacks a right is
-        ``broken``, or ``unknown`` if ``accept`` has ``unchecked``.
+        ``broken``, or ``unknown`` if ``accept`` has ``unchecked:ID``, or ``unchecked`` for all.
         """
         from surecount.operate.doctor import diagnose
         from surecount.operate.lifecycle.clusters import find_cluster
@@ -326,7 +328,7 @@ class Client:
 
         The pipeline's ``view`` names the database: by default, a SQLite file. A running ``surecount view`` makes this
         needless. It raises SurecountError if the job has output left to commit, or if that is unknown and ``accept``
-        lacks ``unchecked``.
+        lacks ``unchecked:committed_output`` and ``unchecked``.
         """
         from surecount.answers.view import places
         from surecount.answers.view.fill import fill_once
@@ -362,6 +364,7 @@ class Client:
         adjustments: bool = False,
         open: bool = False,
         at_least: Mapping[str, int | float | Decimal | str] | None = None,
+        measure: str | Collection[str] = (),
     ) -> Answer:
         """Ask the database of a view for results, with corrections added. :meth:`update_view` fills it.
 
@@ -375,15 +378,19 @@ class Client:
         - ``adjustments``: list what came for ``period`` since. ``to_dict()`` then has ``totals`` and ``complete``.
         - ``open``: include the running totals of open windows. Their rows have ``open`` and ``as_of``.
         - ``at_least``: take only rows that have reached these numbers, such as ``{"tokens": 1_000_000}``.
+        - ``measure``: answer with the count and these measures only, such as ``["tokens", "distinct.user"]``.
 
         A row is a ``dict`` with ``key``, ``start``, ``end``, ``count``, ``sum`` and the other measures, as far as the
         grouping keeps them. Without ``open``, only closed windows count: ``as_of.watermark`` says up to when.
         ``on_note`` learns of other gaps, for example that a job does not run.
+
+        It raises SurecountError if windows of the question are deleted, or if ``at_least`` or ``order`` meets an
+        unsettled measure.
         """
         from surecount.answers.view import places, queries
         from surecount.answers.view.answers import Answers
         from surecount.operate.lifecycle.clusters import with_zones
-        from surecount.operate.lifecycle.query_notes import about_question, job_states, warnings
+        from surecount.operate.lifecycle.query_notes import about_question, check_kept, job_states, warnings
 
         pipeline = places.located(self._opened, self._file)
         pipeline = with_zones(pipeline, places.find(self._directory, self._file), self._flink)
@@ -393,6 +400,7 @@ class Client:
             "since": _text(since) if since else None, "until": _text(until) if until else None, "group_by": group_by,
             "order": order, "limit": 1 if limit is None else limit, "after": after, "zone": zone,
             "with_open": open, "at_least": [f"{name}={number}" for name, number in (at_least or {}).items()],
+            "measures": _names(measure),
         }  # fmt: skip
         if period is not None:
             from surecount.answers.view.periods import Periods
@@ -412,6 +420,7 @@ class Client:
         about = about_question(Answers(pipeline), asked, answer, self._file, texts["key"], in_python=True)
         for note in (*warnings(asked, answer, jobs), *about):
             self._on_note(note)
+        check_kept(asked, answer, in_python=True)
         return answer
 
     def recount(

@@ -9,6 +9,7 @@ import typer
 from rich.console import Group, RenderableType
 from rich.text import Text
 
+from surecount._util.accepted_checks import is_unchecked
 from surecount.answers.view import places
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, indented, out, print_json
 from surecount.cluster.flink.run_ledger import Ledger
@@ -30,7 +31,9 @@ def doctor(
     flink: FlinkUrl = None,
     accept: Annotated[
         list[str] | None,
-        typer.Option(metavar="CODE", help=f"Accept {UNCHECKED}, or the {_LOST} of a release before 0.6.0."),
+        typer.Option(
+            metavar="CODE", help=f"Accept {UNCHECKED}:CHECK, {UNCHECKED}, or the {_LOST} of a release before 0.6.0."
+        ),
     ] = None,
     show_all: Annotated[bool, typer.Option("--all", help="Show passed checks, too.")] = False,
     as_json: AsJson = False,
@@ -38,10 +41,12 @@ def doctor(
     """Check for risks of loss, duplicates and delay; exit 1 on failure.
 
     Each finding comes with its reason and a remedy. A check that cannot look is a failure, too. If it lacks a right,
-    or the brokers hide a setting, --accept unchecked lets it pass as unknown.
+    or the brokers hide a setting, --accept unchecked:CHECK lets it pass as unknown. --accept unchecked does so for all.
     """
-    if unknown := [code for code in accept or () if code not in (_LOST, UNCHECKED)]:
-        raise SurecountError(f"--accept {unknown[0]}: no such code", f"the doctor accepts {_LOST} and {UNCHECKED}")
+    if unknown := [code for code in accept or () if code != _LOST and not is_unchecked(code)]:
+        raise SurecountError(
+            f"--accept {unknown[0]}: no such code", f"the doctor accepts {_LOST}, {UNCHECKED} and {UNCHECKED}:CHECK"
+        )
     loaded = opening.load(pipeline, directory, flink)
     cluster, environment = find_cluster(directory, flink)
     if _LOST in (accept or ()):

@@ -59,7 +59,8 @@ def explain(
         bool, typer.Option("--read-all", help="Read every offset, to find far later duplicates and filtered records.")
     ] = False,
     as_json: AsJson = False,
-    as_csv: Annotated[bool, typer.Option("--csv", help="Print CSV for spreadsheets.")] = False,
+    as_csv: Annotated[bool, typer.Option("--csv", help="Print ids, keys and measured fields as CSV.")] = False,
+    raw: Annotated[bool, typer.Option("--raw", help="With --csv: add the whole records.")] = False,
     directory: Directory = DEFAULT_DIRECTORY,
     flink: FlinkUrl = None,
 ) -> None:
@@ -71,6 +72,8 @@ def explain(
     """
     if as_json and as_csv:
         raise SurecountError("--json and --csv: two formats", "choose one")
+    if raw and not as_csv:
+        raise SurecountError("--raw needs --csv", "add it, or use --json, which always has the records")
     if all_records and limit is not None:
         raise SurecountError("--all and --limit: two numbers of records", "choose one")
     if limit is None and not (all_records or as_json or as_csv):
@@ -80,7 +83,7 @@ def explain(
     if as_json:
         _print_json(answer)
     elif as_csv:
-        _print_csv(answer)
+        _print_csv(answer, raw=raw)
     else:
         _print_table(answer)
     sys.stdout.flush()  # in a shared pipe, the notes stay the last lines
@@ -114,20 +117,20 @@ def _print_json(answer: _Answer) -> None:
     print(f"\n  {after}" if comma else after)
 
 
-def _print_csv(answer: _Answer) -> None:
-    plain = ["pathway", "topic", "partition", "offset", "time", "event_id", "start", "account", "detail"]
+def _print_csv(answer: _Answer, *, raw: bool) -> None:
+    """The list is sent to customers. So unless it is ``raw``, it has no field that the aggregate does not use."""
+    plain = ["pathway", "topic", "partition", "offset", "time", "event_id", "start", "account"]
     keys, fields = answer["records"].names()
-    heads = [*plain, *(f"key.{name}" for name in keys), *(f"fields.{name}" for name in fields), "value"]
-    rows = (
-        [
-            *map(record.get, plain),
-            *map(record["key"].get, keys),
-            *map(record["fields"].get, fields),
-            _text(record["value"]),
-        ]
-        for record in answer["records"]
-    )
-    print_csv(heads, rows)
+    heads = [*plain, "detail", *(f"key.{name}" for name in keys), *(f"fields.{name}" for name in fields)]
+
+    def row(record: _Answer) -> list[Any]:
+        detail = record["detail"]
+        if record["account"] == "rejected" and not raw:  # the text after the reason may quote any field
+            detail = detail.partition(": ")[0]
+        cells = [*map(record.get, plain), detail, *map(record["key"].get, keys), *map(record["fields"].get, fields)]
+        return [*cells, _text(record["value"])] if raw else cells
+
+    print_csv([*heads, "value"] if raw else heads, map(row, answer["records"]))
 
 
 def _print_table(answer: _Answer) -> None:

@@ -20,7 +20,7 @@ from surecount.cluster.local.stack import DEFAULT_DIRECTORY
 from surecount.errors import SurecountError
 from surecount.operate.lifecycle import opening
 from surecount.operate.lifecycle.clusters import with_zones
-from surecount.operate.lifecycle.query_notes import about_question, current, job_states, warnings
+from surecount.operate.lifecycle.query_notes import about_question, check_kept, current, job_states, warnings
 
 _ALL_ROWS_S = 600
 _NO_LIMIT = 1 << 62
@@ -75,6 +75,9 @@ def query(
     at_least: Annotated[
         list[str] | None, typer.Option(metavar="MEASURE=N", help="Show only rows that have reached N. Repeatable.")
     ] = None,
+    measure: Annotated[
+        list[str] | None, typer.Option(metavar="NAME", help="Show only the count and this measure. Repeatable.")
+    ] = None,
     verbatim: Annotated[
         bool, typer.Option("--verbatim", help="With --csv: write keys unchanged, for programs.")
     ] = False,
@@ -89,6 +92,8 @@ def query(
     Times without an offset, and spans such as days, are in the zone. JSON and CSV have start and end in UTC.
 
     Notes on standard error say up to which event time windows are closed, and if a job is not running.
+
+    It exits with 1 if windows of the question are deleted, or if --at-least or --order meets an unsettled measure.
     """
     if as_json and as_csv:
         raise SurecountError("--json and --csv: two formats", "choose one")
@@ -107,7 +112,7 @@ def query(
     texts: dict[str, Any] = {
         "key": key or (), "since": since, "until": until, "group_by": group_by or (), "order": order,
         "limit": 100 if limit is None else limit, "after": after, "zone": zone,
-        "with_open": with_open, "at_least": at_least or (),
+        "with_open": with_open, "at_least": at_least or (), "measures": measure or (),
     }  # fmt: skip
     is_whole = all_rows or (limit is None and (as_json or as_csv or adjustments or parquet is not None))
     output_of = partial(output_for, parquet=parquet, as_json=as_json, as_csv=as_csv, verbatim=verbatim)
@@ -149,3 +154,4 @@ def query(
     if not as_json:
         how_current = current(answer, are_jobs_known=jobs is not None, zone=asked.zone_name)
         err.print(how_current, style="dim", soft_wrap=True)
+    check_kept(asked, answer)

@@ -12,6 +12,7 @@ from surecount.answers.view.queries import Query
 from surecount.answers.view.row_batches import Row, RowBatch
 from surecount.answers.view.row_files import CsvFile, JsonFile
 from surecount.answers.view.sheets import table_of
+from surecount.cli.notes import print_note
 from surecount.cli.rows import print_table
 
 
@@ -74,8 +75,8 @@ class _Csv(Output):
     def write(self, batches: Iterable[RowBatch]) -> None:
         self._file.write(batches)
 
-    def print(self, answer: Mapping[str, Any]) -> None:  # noqa: ARG002
-        sys.stdout.writelines(self._file.text())
+    def print(self, answer: Mapping[str, Any]) -> None:
+        sys.stdout.writelines(self._file.text(lacks_windows="deleted_before" in answer))
 
     def close(self) -> None:
         self._file.close()
@@ -85,13 +86,17 @@ class _Parquet(Output):
     def __init__(self, query: Query, path: Path) -> None:
         from surecount.cli.parquet_files import ParquetFile  # Arrow takes long to import
 
+        self._path = path
         self._file = ParquetFile(query, path)
 
     def write(self, batches: Iterable[RowBatch]) -> None:
         self._file.write(batches)
 
-    def print(self, answer: Mapping[str, Any]) -> None:  # noqa: ARG002
-        self._file.save()
+    def print(self, answer: Mapping[str, Any]) -> None:
+        if "deleted_before" in answer:  # a loader would take the file for a whole one
+            print_note(f"{self._path} is not written")
+        else:
+            self._file.save()
 
     def close(self) -> None:
         self._file.close()

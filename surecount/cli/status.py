@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import Annotated
 
 import typer
 from rich.console import Group, RenderableType
 from rich.text import Text
 
-from surecount._util import clock
+from surecount._util import accepted_checks, clock
 from surecount.cli.console import AsJson, Directory, FlinkUrl, err, indented, out, print_json, table
 from surecount.cli.notes import print_note
 from surecount.cluster.flink.rest import Flink
@@ -21,7 +21,7 @@ from surecount.feed.rejects.tally import Tally
 from surecount.operate.doctor import health, lost_state, open_rejects
 from surecount.operate.doctor.ask_kafka import or_unknown
 from surecount.operate.doctor.facts import Broken, Unknown
-from surecount.operate.doctor.findings import ALARMS, alarming, needs_all, unchecked
+from surecount.operate.doctor.findings import ALARMS, alarming, of_check, unchecked
 from surecount.operate.doctor.formatting import rough_duration
 from surecount.operate.doctor.health import JobHealth, ViewHealth
 from surecount.operate.doctor.hiccups import confirmed
@@ -38,7 +38,10 @@ def status(
     show_all: Annotated[bool, typer.Option("--all", help="List ended jobs, too.")] = False,
     flink: FlinkUrl = None,
     accept: Annotated[
-        list[str] | None, typer.Option(metavar=UNCHECKED, help="Accept checks that lack a right or a login.")
+        list[str] | None,
+        typer.Option(
+            metavar="CODE", help=f"Accept a check without a right: {UNCHECKED}:CHECK, or {UNCHECKED} for all."
+        ),
     ] = None,
 ) -> None:
     """Show the health of processes, jobs and views; exit 1 on a problem.
@@ -53,13 +56,17 @@ def status(
     Open rejects are shown, but are no problem.
     With --flink, JobManagers and jobs are checked, but no processes or views.
     """
-    if unknown := [code for code in accept or () if code != UNCHECKED]:
-        raise SurecountError(f"--accept {unknown[0]}: no such code", f"status accepts {UNCHECKED} only")
-    stack, is_strict = Stack(directory), needs_all(accept or ())
-    found, jobs = _remote(Flink(flink), is_strict) if flink else _local(stack, is_strict)
+    accept = accept or []
+    if unknown := [code for code in accept if not accepted_checks.is_unchecked(code)]:
+        raise SurecountError(
+            f"--accept {unknown[0]}: no such code", f"status accepts {UNCHECKED} and {UNCHECKED}:CHECK only"
+        )
+    accepted_checks.check_names(accept, health.CHECKS)
+    stack = Stack(directory)
+    found, jobs = _remote(Flink(flink), accept) if flink else _local(stack, accept)
     is_local = not flink and stack.has_kafka
-    views, blind = _views(stack, is_strict) if found.ok and is_local else ([], [])
-    lost = _lost_state(stack, flink or found.flink_url, is_strict, is_local=is_local) if found.ok else []
+    views, blind = _views(stack, accept) if found.ok and is_local else ([], [])
+    lost = _lost_state(stack, flink or found.flink_url, accept, is_local=is_local) if found.ok else []
     rejects = _open_rejects(stack, flink or found.flink_url, is_local=is_local) if found.ok else {}
     checked: list[JobHealth | ViewHealth] = [*jobs, *views]
     problems = [*found.problems, *(problem for one in checked for problem in one.problems), *blind, *lost]
@@ -80,25 +87,26 @@ def status(
         raise typer.Exit(1)
 
 
-def _local(stack: Stack, is_strict: bool) -> tuple[StackStatus, list[JobHealth]]:
+def _local(stack: Stack, accept: Collection[str]) -> tuple[StackStatus, list[JobHealth]]:
     found = stack.status()
-    return found, health.of_jobs(Flink(found.flink_url), is_strict=is_strict) if found.ok and found.flink_url else []
+    return found, health.of_jobs(Flink(found.flink_url), accept=accept) if found.ok and found.flink_url else []
 
 
-def _remote(flink: Flink, is_strict: bool) -> tuple[StackStatus, list[JobHealth]]:
-    problems, jobs = health.of_cluster(flink, is_strict=is_strict)
+def _remote(flink: Flink, accept: Collection[str]) -> tuple[StackStatus, list[JobHealth]]:
+    problems, jobs = health.of_cluster(flink, accept=accept)
     return StackStatus("", bool(jobs) or not problems, not problems, None, flink.url, None, (), tuple(problems)), jobs
 
 
-def _lost_state(stack: Stack, url: str | None, is_strict: bool, *, is_local: bool) -> list[str]:
+def _lost_state(stack: Stack, url: str | None, accept: Collection[str], *, is_local: bool) -> list[str]:
     """The outputs without a run ledger, and the markers and adjustments without a journal. Prints what is unknown."""
     if not url:
         return []
     findings = or_unknown(lambda: lost_state.of_cluster(Flink(url), stack.kafka_as_admin if is_local else None))
     if isinstance(findings, Unknown):
-        findings = [unchecked(findings, "run ledgers and journals were not checked")]
-    if is_strict:
-        findings = [*map(alarming, findings)]
+        findings = of_check("run_ledger", [unchecked(findings, "run ledgers and journals were not checked")])
+    else:
+        findings = of_check("journal", findings)
+    findings = alarming(findings, accept)
     for finding in findings:
         if finding.state not in ALARMS:
             print_note(finding.seen)
@@ -113,7 +121,7 @@ def _open_rejects(stack: Stack, url: str | None, *, is_local: bool) -> dict[str,
     return {} if isinstance(found, Unknown) else found
 
 
-def _views(stack: Stack, is_strict: bool) -> tuple[list[ViewHealth], list[str]]:
+def _views(stack: Stack, accept: Collection[str]) -> tuple[list[ViewHealth], list[str]]:
     """Check the views. Also returns a problem if an error or a lacking right prevents that."""
     views = confirmed(
         lambda: or_unknown(lambda: health.of_views(stack.kafka_as_admin)), lambda views: isinstance(views, Broken)
@@ -121,7 +129,7 @@ def _views(stack: Stack, is_strict: bool) -> tuple[list[ViewHealth], list[str]]:
     if not isinstance(views, Unknown):
         return views, []
     message = f"views were not checked: {views.why}"
-    if is_strict or isinstance(views, Broken):
+    if isinstance(views, Broken) or not accepted_checks.is_accepted("view", accept):
         return [], [message]
     print_note(message)
     return [], []

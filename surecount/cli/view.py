@@ -11,6 +11,7 @@ from typing import Annotated, Any
 import typer
 
 from surecount._util import clock
+from surecount._util.accepted_checks import is_unchecked
 from surecount._util.wording import plural
 from surecount.answers.view import places
 from surecount.answers.view.access import ensure_token
@@ -71,7 +72,7 @@ def view(
     or of --flink.
     """
     loaded = places.located(opening.load(pipeline, directory, flink), pipeline, above=False)
-    if unknown := [code for code in accept or () if code != (UNCHECKED if once and not again else _GONE)]:
+    if unknown := [code for code in accept or () if not (is_unchecked(code) if once and not again else code == _GONE)]:
         raise SurecountError(
             f"--accept {unknown[0]}: no such code", f"a rebuild accepts {_GONE} only, and --once {UNCHECKED}"
         )

@@ -185,7 +185,8 @@ def test_kafka_does_not_tell_of_a_cancelled_jobs_transactions(simulate, monkeypa
     client = Client(owner.run.file, directory=owner.run.stack.directory)
     assert UNKNOWN in client.status().problems[0]
 
-    accept = ("--accept", "unchecked")
+    assert client.status(accept=["unchecked:journal"]).problems
+    accept = ("--accept", "unchecked:committed_output")
     assert (commands.run(owner.world, owner.cluster, "status", *accept).code == 0) == may_be_accepted
     assert (owner.run.attempt("view", "--once", *accept).code == 0) == may_be_accepted
     assert (not client.status(accept=["unchecked"]).problems) == may_be_accepted

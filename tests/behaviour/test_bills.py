@@ -184,9 +184,9 @@ def test_a_new_view_marks_what_it_may_lack_and_explain_takes_the_statement(simul
     assert (explained["accounts"], explained["periods"]) == ({"result": 1, "counted": 1}, ["jan"])
 
     meter.command("view", "--rebuild", "--once", "--accept", "records_gone")
-    answer = meter.ask("query", *question)
+    answer = meter.ask("query", *question, expect=1)
     assert answer["incomplete_before"] > "2025-01-02"
-    assert "may be incomplete" in meter.command("query", *question)
+    assert "may be incomplete" in meter.refusal("query", *question)
 
 
 def test_a_voided_event_does_not_come_back_unmarked_when_its_adjustment_has_expired(simulate):
@@ -195,7 +195,7 @@ def test_a_voided_event_does_not_come_back_unmarked_when_its_adjustment_has_expi
     meter.command("void", "--id", meter.send(90_000), "--reason", "a test", "--yes")
     meter.live_until("2025-02-03")
     meter.command("view", "--once")
-    [row] = meter.ask("query", "monthly", "--key", "customer=ada")["rows"]
+    [row] = meter.ask("query", "monthly", "--key", "customer=ada", expect=1)["rows"]
     assert (row["sum"], row["incomplete"]) == ({"amount": 105_806}, True)
 
 

@@ -44,12 +44,12 @@ def test_days_are_deleted_and_months_stay(simulate, settings):
     ada = ("--key", "customer=ada")
     months = meter.ask("query", "monthly", *ada)
     assert amounts(months) == [(107, False)] and months["as_of"]["kept_since"] is None and "notes" not in months
-    assert amounts(meter.ask("query", "daily", *ada)) == [(20, False)]
-    assert amounts(meter.ask("query", "daily", *ada, "--group-by", "month")) == [(20, True)]
-    assert amounts(meter.ask("query", "daily", *ada, "--group-by", "customer")) == [(20, True)]
+    assert amounts(meter.ask("query", "daily", *ada, expect=1)) == [(20, False)]
+    assert amounts(meter.ask("query", "daily", *ada, "--group-by", "month", expect=1)) == [(20, True)]
+    assert amounts(meter.ask("query", "daily", *ada, "--group-by", "customer", expect=1)) == [(20, True)]
     recent = meter.ask("query", "daily", *ada, "--group-by", "customer", "--from", "2025-02-10")
     assert amounts(recent) == [(20, False)] and "notes" not in recent
-    gone = meter.ask("query", "daily", *ada, *JANUARY)
+    gone = meter.ask("query", "daily", *ada, *JANUARY, expect=1)
     assert (gone["rows"], gone["incomplete_before"]) == ([], gone["as_of"]["kept_since"])
     assert [note for note in gone["notes"] if "deleted because of `keep`" in note] == gone["notes"]
     shown = meter.run.attempt("query", "daily", *ada, *JANUARY)

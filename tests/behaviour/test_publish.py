@@ -150,7 +150,7 @@ def test_a_new_database_that_lacks_old_results_leaves_their_rows(simulate):
     owner.send(7)
     owner.skip_to("2025-01-07")
     owner.command("view", "--once")
-    [lacking, _] = owner.ask("query", "daily", "--key", "customer=ada")["rows"]
+    [lacking, _] = owner.ask("query", "daily", "--key", "customer=ada", expect=1)["rows"]
     assert (lacking["sum"]["amount"], lacking["incomplete"]) == (1, True)
     assert owner.amounts() == {1: 500, 6: 7}
 
@@ -163,8 +163,8 @@ def test_keep_deletes_nothing_there_not_even_of_a_backlog(simulate):
     for _ in range(2):
         owner.command("view", "--once")
         assert owner.amounts() == {day: day for day in range(1, 9)}
-        assert len(owner.ask("query", "daily", "--key", "customer=ada")["rows"]) < 4
-        expired = len(owner.table()) - len(owner.ask("query", "daily")["rows"])
+        assert len(owner.ask("query", "daily", "--key", "customer=ada", expect=1)["rows"]) < 4
+        expired = len(owner.table()) - len(owner.ask("query", "daily", expect=1)["rows"])
         assert any(f"not compared: {expired} rows of {TOPIC}" in note for note in owner.ask("audit", "--view")["notes"])
         owner.command("view", "--rebuild")
 

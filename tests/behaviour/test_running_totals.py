@@ -202,10 +202,10 @@ def monthly(simulate):
     return meter
 
 
-def so_far(meter):
+def so_far(meter, expect=0):
     pause(meter.run, 45)
     meter.command("view", "--once")
-    return meter.ask("query", "monthly", "--key", "customer=ada", "--open")["rows"]
+    return meter.ask("query", "monthly", "--key", "customer=ada", "--open", expect=expect)["rows"]
 
 
 def test_a_void_outlasts_its_adjustment_in_a_view_and_a_new_view_marks_the_total(monthly):
@@ -216,7 +216,7 @@ def test_a_void_outlasts_its_adjustment_in_a_view_and_a_new_view_marks_the_total
     monthly.send(2)
     assert [row["sum"]["amount"] for row in (*before, *so_far(monthly))] == [5, 7]
     monthly.command("view", "--rebuild", "--once", "--accept", "records_gone")
-    assert [(row["sum"]["amount"], row["incomplete"]) for row in so_far(monthly)] == [(107, True)]
+    assert [(row["sum"]["amount"], row["incomplete"]) for row in so_far(monthly, expect=1)] == [(107, True)]
 
 
 @cases_in_ci(1)

@@ -1,6 +1,7 @@
 """An answer that looks whole is whole, and a check that could not look does not exit with 0."""
 
 import json
+import re
 
 import pytest
 
@@ -10,6 +11,7 @@ from surecount.answers.view import period_adjustments, row_files
 from surecount.cluster.kafka.admin import Admin
 from surecount.errors import DeniedError
 from surecount.history.journal import reading
+from tests.simulation import commands
 from tests.simulation.histories.rules import ms_of
 from tests.simulation.meter import JANUARY
 from tests.simulation.owner import INLINE, Owner
@@ -137,7 +139,11 @@ def test_the_doctor_fails_without_the_brokers_settings_unless_that_is_accepted(o
     owner.command("doctor")
     monkeypatch.setattr(Admin, "broker_configs", broker_configs)
 
-    assert "--accept unchecked" in owner.refusal("doctor")
+    first, *others = dict.fromkeys(re.findall(r"--accept (unchecked:\w+)", owner.refusal("doctor")))
+    refusal = owner.refusal("doctor", "--accept", first)
+    assert first not in refusal and all(code in refusal for code in others)
+    owner.command("doctor", *(f"--accept={code}" for code in (first, *others)))
+    assert "no such check" in owner.command("doctor", "--accept", "unchecked:nothing", expect=2)
     assert "unknown" in owner.command("doctor", "--accept", "unchecked")
     client = client_of(owner)
     assert "broken" in {row["state"] for row in client.doctor()}
@@ -154,4 +160,7 @@ def test_status_and_backup_fail_without_the_right_to_read_the_journal(owner, mon
 
     status = owner.status()
     assert status.code == 1 and "may not read shop.journal" in " ".join(status.err.split())
+    assert "--accept unchecked:journal" in " ".join(status.err.split())
+    for check, code in (("journal", 0), ("view", 1), ("nothing", 2)):
+        assert commands.run(owner.world, owner.cluster, "status", "--accept", f"unchecked:{check}").code == code
     assert "would lack" in " ".join(owner.command("backup", "backup", expect=2).split())

@@ -44,7 +44,7 @@ def of_windows(ask: Callable[[Query, Into], Answer], query: Query) -> Download:
     """All windows or groups of a question, as ``query --csv`` prints them. Raises SurecountError."""
     with closing(CsvFile(query)) as rows:
         answer = ask(replace(query, limit=queries.MAX_CSV_ROWS), rows.write)
-        return _saved(answer, rows.text())
+        return _saved(answer, rows.text(lacks_windows=answer.deleted_before is not None))
 
 
 def of_adjustments(ask: Callable[[Query], AbstractContextManager[ListedAdjustments]], query: Query) -> Download:

@@ -21,3 +21,9 @@ def read_incomplete_before(connection: Connection, tables: Tables, window: Windo
     if lacks_until is not None:
         ends.append(window_bounds.end(window, lacks_until))
     return format_ms(max(ends))
+
+
+def read_lacking_before(connection: Connection, tables: Tables, window: Window) -> str | None:
+    """The same for deleted outputs alone. Windows that lack raw records are all that was ever counted."""
+    before_ms = max((gap.lacking_before(window) for gap in read_missing(connection, tables)), default=0)
+    return format_ms(before_ms) if before_ms else None

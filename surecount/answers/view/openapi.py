@@ -132,6 +132,7 @@ def _operation(summary: str, schema: dict[str, Any]) -> dict[str, Any]:
     problem = {"type": "object", "properties": {"error": _TEXT, "hint": _TEXT}}
     answers = {"200": ("the answer", schema), "400": ("a wrong question, and what would be right", problem),
                "401": ("no valid token", problem), "403": ("the view may not read this from Kafka", problem),
+               "409": ("an unsettled measure would decide `at_least` or `order`", problem),
                "429": ("too many questions wait for Kafka", problem),
                "503": ("no database or no broker answers, or the question takes too long", problem)}  # fmt: skip
     return {
@@ -168,6 +169,8 @@ def _asked(aggregate: Aggregate, *, single: bool = False) -> list[dict[str, Any]
 
     zone, spans = {**_TEXT, "default": aggregate.window.zone_name}, ", ".join(Windows.of(aggregate).spans)
     groups = {"type": "array", "items": {"enum": [*dict.fromkeys([*fields, *UNITS])]}}
+    names = ["count", *(f"{measure.kind}.{measure.field.name}" for measure in aggregate.measures)]
+    measures = {"type": "array", "items": {**_TEXT, "examples": names}}
 
     found = [
         _parameter("key", f"FIELD=VALUE, with a field of {', '.join(fields)}", {"type": "array", "items": _TEXT}),
@@ -184,6 +187,7 @@ def _asked(aggregate: Aggregate, *, single: bool = False) -> list[dict[str, Any]
             "open", "include open windows; the aggregate needs `running`", {"type": "boolean", "default": False}
         ),
         _parameter("at_least", "MEASURE=N: only rows that have reached this number", {"type": "array", "items": _TEXT}),
+        _parameter("measure", "only the count and these measures; marks and doubts of others do not count", measures),
     ]
     return [one for one in found if not single or one["name"] in ("key", "from", "to", "zone", "limit", "after")]
 
@@ -221,6 +225,7 @@ def _answer(aggregate: Aggregate, *, single: bool = False) -> dict[str, Any]:
         **_TIME,
         "description": "Kafka had deleted records of earlier windows of the question",
     }
+    parts["deleted_before"] = {**_TIME, "description": "the question has earlier windows, whose totals are deleted"}
     if not single:
         parts["period"] = _PERIOD
         parts["totals"] = {**_OBJECT, "description": "with `adjustments`: of the statement, the adjustments, and now"}

@@ -13,8 +13,7 @@ import pyarrow.parquet as pq
 
 from surecount.answers.view.entries import AS_OF, OPEN, PARTIAL
 from surecount.answers.view.queries import Query
-from surecount.answers.view.row_batches import INCOMPLETE
-from surecount.answers.view.sheets import Row, cells_of, columns_of
+from surecount.answers.view.sheets import INCOMPLETE, Row, cells_of, columns_of
 from surecount.errors import SurecountError
 from surecount.history.outputs.measures import KINDS, LOWER_BOUND, PARTIAL_MEASURES, REMAINDER, UNSETTLED
 from surecount.model.spec import MAX_DIGITS, Aggregate, Field
@@ -122,7 +121,7 @@ def _columns(query: Query) -> dict[str, str]:
     plain = columns_of(query)
     marks = [item for item in columns_of(query, [dict.fromkeys(_MARKS)]).items() if item[0] not in plain]
     remainders = [(column, column) for column in _remainders(query.aggregate)]
-    for head, column in (*plain.items(), *remainders, *marks, (INCOMPLETE, INCOMPLETE)):
+    for head, column in (*plain.items(), *remainders, *marks):
         if column.partition(".")[0] in ("local_start", "local_end", *_RATIOS):
             continue
         name = {"start": "window_start", "end": "window_end"}.get(column, head.replace(".", "_"))

@@ -20,6 +20,7 @@ from typing import Any, NamedTuple
 from surecount._util.sorting import Sorted
 from surecount._util.spreadsheet import Cell
 from surecount.answers.view import period_doubts, period_source
+from surecount.answers.view.chosen_measures import narrowed_output
 from surecount.answers.view.database import UnavailableError
 from surecount.answers.view.period_answers import Adjustments, as_of
 from surecount.answers.view.period_corrections import cause_of, from_kafka, has_deleted_ones, has_read, with_id
@@ -45,9 +46,10 @@ from surecount.history.outputs.totals import read_sums
 from surecount.history.outputs.values import format_ms, moment, ms_of
 from surecount.history.periods import later, restated, rows
 from surecount.history.periods.rows import Totals
-from surecount.history.periods.shapes import covers, has_key_of
+from surecount.history.periods.shapes import covers, has_key_of, shape_of
 from surecount.history.scope import Scope
 from surecount.model.config import Pipeline
+from surecount.model.spec import Aggregate
 
 Row = dict[str, Any]
 Place = tuple[int, int, int, int]
@@ -82,7 +84,7 @@ def read_adjustments(
     seen = seen.of_generation(seen.current)
     problem = continuous.why_incomplete(seen, close, span)
     if seen.current == pipeline.generation:
-        problem = problem or _why_not_counted(pipeline, close, span.aggregate)
+        problem = problem or _why_not_counted(pipeline, close, query.aggregate)
     else:
         pipeline = of_generation(pipeline, seen, None)
     switch = seen.switch if close.generation < seen.current else None
@@ -176,6 +178,8 @@ class _Listing:
     def add(self, row: Row, generation: int) -> None:
         if not _has_key(self.query, row["key"]):
             return
+        if self.query.chosen_from is not None:
+            row = narrowed_output(self.query.aggregate, row)
         self.totals.add(row | {"late": row["count"]})
         place = rows.ms_of(row["start"]), generation, row["partition"], row["offset"]
         if generation == self.generation:  # its switch has replaced the measures of earlier ones
@@ -246,12 +250,13 @@ def _from_view(pipeline: Pipeline, span: Span, since: later.Since, empty: _Listi
     return best, f"Kafka has deleted the offsets of {gone}, and {' and '.join(problems)}"
 
 
-def _why_not_counted(pipeline: Pipeline, close: Close, name: str) -> str | None:
+def _why_not_counted(pipeline: Pipeline, close: Close, asked: Aggregate) -> str | None:
     """Late records reach the list only while the pipeline has the aggregate of the statement."""
+    name = asked.name
     stated, present = close.aggregates.get(name), pipeline.spec().by_name.get(name)
     if stated is None:
         return None
-    if present is not None and covers(present, stated | {"measures": _sums_of(stated)}):
+    if present is not None and covers(present, stated | {"measures": _sums_of(shape_of(asked))}):
         return None
     return f"the pipeline no longer has {name} with the key, the windows and the sums of the statement"
 
@@ -275,8 +280,10 @@ def _of_statement(pipeline: Pipeline, close: Close, query: Query, span: Span) ->
     totals = Totals(query.aggregate)
     if span.aggregate not in close.aggregates:
         return totals
-    if not query.key and (span.begin, span.end) == (close.begin, close.end):
-        stated = close.totals[span.aggregate]
+    stated = close.totals[span.aggregate]
+    # The totals do not say which sum their rows lack.
+    may_lack_others = query.chosen_from is not None and "without_sum" in stated.get("marked", {})
+    if not (query.key or may_lack_others) and (span.begin, span.end) == (close.begin, close.end):
         totals.count = stated["count"]
         totals.sums = read_sums(stated)
         totals.marked.update(stated.get("marked", {}))

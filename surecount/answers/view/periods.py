@@ -108,7 +108,9 @@ class Periods:
                 answer = self._kept(close, query).ask(query, _QUERY_S, into)
             else:
                 lines = read_for(self._pipeline, close, query)
-                with closing(Loaded(self._pipeline, query.aggregate, lines, only_for=query)) as loaded:
+                with closing(
+                    Loaded(self._pipeline, query.chosen_from or query.aggregate, lines, only_for=query)
+                ) as loaded:
                     answer = loaded.ask(query, into=into)
         streamed = None if into is None else tally_of(answer)
         return PeriodAnswer(
@@ -147,7 +149,8 @@ class Periods:
             with self._loading:
                 if (loaded := self._loaded.get(key)) is None:
                     lines = lines_of(query.aggregate, read_statement(self._pipeline, close))
-                    loaded = self._loaded[key] = Loaded(self._pipeline, query.aggregate, lines)
+                    # The next question may be about other measures.
+                    loaded = self._loaded[key] = Loaded(self._pipeline, query.chosen_from or query.aggregate, lines)
         with self._lock:
             others = [item for item in self._loaded.copy().items() if item[0] != key]
             self._loaded = dict([*others, (key, loaded)][-_KEPT:])

@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from decimal import Decimal
 
 from surecount._util.wording import plural
+from surecount.answers.view.chosen_measures import narrowed
 from surecount.answers.view.entries import COUNT, LATE
 from surecount.answers.view.fitting import BadQueryError, check_bound, check_span
 from surecount.answers.view.key_types import BY_NAME, KeyValue
@@ -50,6 +51,7 @@ class Query:
     - ``zone``: the zone of ``span``; None is the aggregate's. ``since`` and ``until`` are in UTC.
     - ``with_open``: whether running totals count, too.
     - ``at_least``: columns, each with the least value that a row must have there.
+    - ``chosen_from``: the aggregate with all its measures, if ``aggregate`` has only those that were asked for.
     """
 
     aggregate: Aggregate
@@ -65,6 +67,7 @@ class Query:
     zone: str | None = None
     with_open: bool = False
     at_least: tuple[tuple[str, Decimal], ...] = ()
+    chosen_from: Aggregate | None = None
 
     @property
     def zone_name(self) -> str:
@@ -157,13 +160,16 @@ def parse(
     zone: str | None = None,
     with_open: bool = False,
     at_least: Sequence[str] = (),
+    measures: Sequence[str] = (),
 ) -> Query:
     """Read a question: ``key`` has texts like ``customer=ada``, ``at_least`` like ``count=5``. Raises BadQueryError.
 
     ``aggregate`` may be None if the pipeline has only one. For a name that it does not have, ``former`` is asked.
-    Spans, and times without an offset, are in ``zone``, or else in the aggregate's zone.
+    Spans, and times without an offset, are in ``zone``, or else in the aggregate's zone. With ``measures``, the
+    question is about the count and these alone.
     """
-    found = aggregate if isinstance(aggregate, Aggregate) else _aggregate(pipeline, aggregate, former)
+    whole = aggregate if isinstance(aggregate, Aggregate) else _aggregate(pipeline, aggregate, former)
+    found = narrowed(whole, [_measure(whole, name) for name in measures]) if measures else whole
     if with_open and not any(one.running for one in pipeline.aggregate if one.name == found.name):
         raise BadQueryError(
             f"open: {found.name} has no running totals",
@@ -188,7 +194,7 @@ def parse(
         found, values, since, until, fields, span,
         None if order is None else _order(found, order.removeprefix("-"), has_times=span is not None or not fields),
         (order or "").startswith("-"), limit, after, zone, with_open,
-        _highest(_least(found, text) for text in at_least),
+        _highest(_least(found, text) for text in at_least), whole if measures else None,
     )  # fmt: skip
     if query.is_grouped and query.compared_unmergeable and len({*values, *fields}) < len(found.key):
         raise not_mergeable(query, "keys")
@@ -226,6 +232,17 @@ def _groups(aggregate: Aggregate, group_by: Sequence[str]) -> tuple[tuple[str, .
     if len(spans) > 1:
         raise BadQueryError(f"group by {' and '.join(sorted(spans))}: two spans of time", "choose one of them")
     return tuple(dict.fromkeys(name for name in group_by if name in fields)), next(iter(spans), None)
+
+
+def _measure(aggregate: Aggregate, name: str) -> str:
+    """The column of a measure. Each answer has the count, so naming it alone leaves all measures out."""
+    known = columns(aggregate).items()
+    usable = {head: column for head, column in known if column == COUNT or column.partition(".")[0] in KINDS}
+    if (column := name if name in usable.values() else usable.get(name)) is None:
+        raise BadQueryError(
+            f"measure {name!r}: {aggregate.name} has none of this name", f"choose from {', '.join(usable)}"
+        )
+    return column
 
 
 def _order(aggregate: Aggregate, name: str, *, has_times: bool) -> str:

@@ -14,7 +14,7 @@ from surecount.answers.view.entries import AS_OF, COUNT, LATE, OPEN, PARTIAL
 from surecount.answers.view.measure_columns import marks_in
 from surecount.answers.view.queries import Query
 from surecount.answers.view.records import shown_key
-from surecount.answers.view.sheets import cells_of
+from surecount.answers.view.sheets import INCOMPLETE, cells_of
 from surecount.answers.view.statements import Selection
 from surecount.answers.view.tables import Moment
 from surecount.history.outputs.measures import KINDS, MARKS, REMAINDER
@@ -23,8 +23,6 @@ from surecount.model.spec import Field, Measure
 
 Row = dict[str, Any]
 Column = Sequence[Any]
-
-INCOMPLETE = "incomplete"
 
 
 class RowBatch:
@@ -70,6 +68,11 @@ class RowBatch:
         if min(late) < 0:
             places.update(at for at, change in enumerate(late) if change < 0)
         return {at: self._written(self._values_at(at)) for at in sorted(places)}
+
+    @property
+    def has_incomplete(self) -> bool:
+        """Whether some row has windows that may lack records."""
+        return self._incomplete_before is not None and any(self.cells(INCOMPLETE))
 
     @property
     def end_position(self) -> str:

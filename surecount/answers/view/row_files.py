@@ -16,11 +16,12 @@ from surecount._util.spreadsheet import csv_cells, csv_line
 from surecount.answers.view.entries import PARTIAL
 from surecount.answers.view.queries import Query
 from surecount.answers.view.row_batches import Row, RowBatch
-from surecount.answers.view.sheets import columns_of
+from surecount.answers.view.sheets import INCOMPLETE, columns_of
 from surecount.errors import SurecountError
 from surecount.history.outputs.measures import MARKS
 
 _ALL_MARKS = (*MARKS, PARTIAL)
+_FLAGS = (PARTIAL, INCOMPLETE)
 _ROWS_AT_ONCE = 1_000
 _BEFORE_ROWS, _AFTER_ROWS = '{\n  "rows": [', "\n  ]\n}"
 
@@ -77,21 +78,28 @@ class CsvFile(_Waiting):
         self._marks = set()
         self._keep(map(self._piece, batches))
 
-    def text(self) -> Iterator[str]:
-        """The file in pieces. Its last columns are the marks that some row has."""
-        columns = columns_of(self._query, [dict.fromkeys(self._marks)])
+    def text(self, *, lacks_windows: bool = False) -> Iterator[str]:
+        """The file in pieces. Its last columns are the marks that some row has.
+
+        If it ``lacks_windows``, and no row is incomplete, a last row without numbers stands for these windows.
+        """
+        columns = columns_of(self._query, [dict.fromkeys([*self._marks, *[INCOMPLETE] * lacks_windows])])
         yield csv_line(self._escaped([*columns]), verbatim=self._verbatim)
         marks = [*columns.values()][len(self._columns) :]
         for lines, marks_of_batch in self._kept():
             if marks:
-                ends = [marks_of_batch.get(mark) or ["false" if mark == PARTIAL else ""] * len(lines) for mark in marks]
+                ends = [marks_of_batch.get(mark) or ["false" if mark in _FLAGS else ""] * len(lines) for mark in marks]
                 lines = map(",".join, zip(lines, *ends, strict=True))
             yield "\n".join(lines) + "\n"
+        if lacks_windows and INCOMPLETE not in self._marks:
+            yield csv_line([True if column == INCOMPLETE else None for column in columns.values()])
 
     def _piece(self, batch: RowBatch) -> tuple[list[str], dict[str, list[str]]]:
         """The lines of a batch without marks, and the cells of the marks that it has."""
         columns = [self._cells(batch, column) for column in self._columns]
         marks = {mark for mark in _ALL_MARKS if any(mark in row for row in batch.noted.values())}
+        if batch.has_incomplete:
+            marks.add(INCOMPLETE)
         self._marks |= marks
         lines = [*map(",".join, zip(*columns, strict=True))]
         return lines, {mark: [*self._cells(batch, mark)] for mark in marks}

@@ -30,6 +30,7 @@ from surecount.answers.view.explaining import ForbiddenError, ReadHistory, check
 from surecount.answers.view.key_search import LONGEST_TEXT, search_keys
 from surecount.answers.view.openapi import document
 from surecount.answers.view.periods import Periods
+from surecount.answers.view.undecided import UndecidedError
 from surecount.answers.view.windows import Windows
 from surecount.errors import DeniedError, SurecountError
 from surecount.model.config.describe import condition_text, window_text
@@ -39,7 +40,7 @@ _EXPLAINS_AT_ONCE = 2
 _PERIODS_AT_ONCE = 8
 _FILES_AT_ONCE = 2
 """Further downloads wait without a thread, until the rows of these are on disk."""
-_OF_TOTALS = ("group_by", "order", "period", "adjustments", "open", "at_least")
+_OF_TOTALS = ("group_by", "order", "period", "adjustments", "open", "at_least", "measure")
 
 PAGE = Path(__file__).parent / "page"
 _HEADERS = {
@@ -85,6 +86,7 @@ _STATUS: tuple[tuple[type[SurecountError], int], ...] = (
     (_DeniedError, 401),
     (ForbiddenError, 403),
     (DeniedError, 403),
+    (UndecidedError, 409),
     (_BusyError, 429),
     (NotYetError, 503),
     (UnavailableError, 503),
@@ -294,6 +296,7 @@ def _texts(
         "group_by": given.getlist("group_by"), "order": given.get("order"), "after": given.get("after"),
         "limit": int(limit) if limit.isdecimal() and len(limit) < 9 else 0, "zone": given.get("zone"),
         "with_open": _flag(request, "open"), "at_least": given.getlist("at_least"),
+        "measures": given.getlist("measure"),
     }  # fmt: skip
 
 

@@ -16,7 +16,9 @@ from surecount.model.spec import Aggregate
 Row = Mapping[str, Any]
 Rows = Sequence[Row]
 
-_MARKS = (LOWER_BOUND, UNSETTLED, PARTIAL_MEASURES, PARTIAL)
+INCOMPLETE = "incomplete"
+
+_MARKS = (LOWER_BOUND, UNSETTLED, PARTIAL_MEASURES, PARTIAL, INCOMPLETE)
 _LOCAL_START = "local_start"
 _TIMES = ("start", "end", AS_OF)
 _DETAILS = {name: (kind.time_role,) if kind.time_role else kind.ratio for name, kind in KINDS.items()}

@@ -11,10 +11,11 @@ from typing import Any
 
 from sqlalchemy import Connection, select
 
+from surecount.answers.view import undecided
 from surecount.answers.view.entries import shape_of
 from surecount.answers.view.fitting import check_range
 from surecount.answers.view.group_pages import follows_keys, is_page_of_spans, shortened
-from surecount.answers.view.incomplete import read_incomplete_before
+from surecount.answers.view.incomplete import read_incomplete_before, read_lacking_before
 from surecount.answers.view.layout import read_generation
 from surecount.answers.view.marks import Tally
 from surecount.answers.view.migrations import sample_age
@@ -39,6 +40,7 @@ from surecount.engine.windowing import window_bounds
 from surecount.errors import SurecountError
 from surecount.history.outputs.measures import parts_of
 from surecount.history.outputs.values import ms_of
+from surecount.model.spec import Window
 
 Into = Callable[[Iterator[RowBatch]], object]
 """Takes all rows of an answer while they are read. If that database fails, it is called again for the alternate one."""
@@ -99,7 +101,8 @@ class Range:
 class Answer:
     """Rows as JSON objects, how current they are, and the position of the next page, if there is one.
 
-    If the question has windows that start before ``incomplete_before``, their rows may be wrong or missing.
+    If the question has windows that start before ``incomplete_before``, their rows may be wrong or missing. Before
+    ``deleted_before``, that is because totals were deleted: by ``keep``, or by Kafka before the view read them.
     """
 
     rows: list[dict[str, Any]]
@@ -109,7 +112,8 @@ class Answer:
     zone: str = "UTC"
     incomplete_before: str | None = None
     _streamed: Tally | None = field(default=None, repr=False)
-    _deleted_before: str | None = field(default=None, repr=False)
+    _expired_before: str | None = field(default=None, repr=False)
+    deleted_before: str | None = None
 
     @property
     def notes(self) -> list[str]:
@@ -120,10 +124,10 @@ class Answer:
             f"windows that start before {self.incomplete_before} may be incomplete, or have void events: Kafka had "
             f"deleted {deleted}. `surecount query --period` has those of closed periods"
         )
-        notes = [lacking] if self.incomplete_before not in (None, self._deleted_before) else []
-        if self._deleted_before:
+        notes = [lacking] if self.incomplete_before not in (None, self._expired_before) else []
+        if self._expired_before:
             notes.append(
-                f"windows that start before {self._deleted_before} are deleted because of `keep`, so their usage is "
+                f"windows that start before {self._expired_before} are deleted because of `keep`, so their usage is "
                 "missing here; ask for a later time, or an aggregate that is kept longer"
             )
         return [*notes, *tally_of(self).notes]
@@ -136,6 +140,7 @@ class Answer:
             del content["as_of"]["generation"]
         content |= {} if self.zone == "UTC" else {"zone": self.zone}
         content |= {"incomplete_before": self.incomplete_before} if self.incomplete_before else {}
+        content |= {"deleted_before": self.deleted_before} if self.deleted_before else {}
         return content | ({"notes": notes} if (notes := self.notes) else {})
 
 
@@ -199,7 +204,7 @@ def _entry(snapshot: Snapshot, query: Query) -> Entry:
 
 
 def read_rows(snapshot: Snapshot, query: Query, into: Into | None = None) -> Answer:
-    """Answer a question about an aggregate. Raises NotYetError or BadQueryError.
+    """Answer a question about an aggregate. Raises NotYetError, BadQueryError or UndecidedError.
 
     If there is ``into``, it gets the rows while they are read, and the answer has none.
     """
@@ -218,6 +223,9 @@ def read_rows(snapshot: Snapshot, query: Query, into: Into | None = None) -> Ans
             asked, table, entry, snapshot.as_of.kept_since, spans, is_one_span=is_one_span, follows_keys=follows
         )
 
+    for column, search in undecided.searches(query, table):
+        if unsettled := _page(snapshot, search, selection_of(search)).rows:
+            raise undecided.refusal(query, column, unsettled[0])
     if is_page_of_spans(query) and (starts := _starts(snapshot, query, entry)):
         for attempt, shorter in enumerate(shortened(query, span_of_position(query), min(starts), max(starts))):
             selection = selection_of(shorter, is_one_span=attempt == 0)
@@ -275,8 +283,9 @@ def _answer(
     snapshot: Snapshot, query: Query, selection: Selection, fetched: Iterator[Any], into: Into | None
 ) -> Answer:
     """``fetched`` has one row beyond the limit if there is a next page."""
-    deleted = _deleted_before(snapshot, query)
-    before = max(filter(None, (_incomplete_before(snapshot, query), deleted)), default=None)
+    expired = _expired_before(snapshot, query)
+    before = max(filter(None, (_lost_before(snapshot, query, read_incomplete_before), expired)), default=None)
+    deleted = max(filter(None, (_lost_before(snapshot, query, read_lacking_before), expired)), default=None)
     more: str | None = None
     tally = None if into is None else Tally()
 
@@ -296,10 +305,12 @@ def _answer(
         rows = [row for batch in batches() for row in batch.rows]
     else:
         into(batches())
-    return Answer(rows, snapshot.as_of, more, _covered(snapshot, query), query.zone_name, before, tally, deleted)
+    return Answer(
+        rows, snapshot.as_of, more, _covered(snapshot, query), query.zone_name, before, tally, expired, deleted
+    )
 
 
-def _deleted_before(snapshot: Snapshot, query: Query) -> str | None:
+def _expired_before(snapshot: Snapshot, query: Query) -> str | None:
     """The start of the first window that is kept, if the question begins before it."""
     if snapshot.as_of.kept_since is None:
         return None
@@ -307,10 +318,13 @@ def _deleted_before(snapshot: Snapshot, query: Query) -> str | None:
     return before if (query.since or "") < before else None
 
 
-def _incomplete_before(snapshot: Snapshot, query: Query) -> str | None:
+def _lost_before(
+    snapshot: Snapshot, query: Query, read: Callable[[Connection, Tables, Window], str | None]
+) -> str | None:
+    """The start of the first window that Kafka's deletions have spared, if the question begins before it."""
     if snapshot.as_of.incomplete_until is None:
         return None
-    before = read_incomplete_before(snapshot.connection, snapshot.tables, query.aggregate.window)
+    before = read(snapshot.connection, snapshot.tables, query.aggregate.window)
     return before if before and (query.since or "") < before else None
 
 

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from surecount.errors import SurecountError
+from surecount._util.accepted_checks import check_names, is_accepted, is_unchecked
+from surecount.errors import UNCHECKED, SurecountError
 
 NAMESAKE, TIMES_IN_1970 = "namesake", "times_in_1970"
 JOURNAL_AHEAD, JOURNAL_MOVED = "journal_ahead", "journal_moved"
 FAILS_TRIAL = "fails_trial"
+_UNREAD = "unread_records"
+"""The one check of a start that may be unable to look, by its name in the doctor."""
 
 ACCEPTABLE = {
     NAMESAKE: "if the other job still runs, both read all records and write them twice",
@@ -31,7 +34,13 @@ ACCEPTABLE = {
 }
 
 
+def accepts(accepted: Collection[str], code: str) -> bool:
+    """Whether the codes given with ``--accept`` override the refusal with this ``code``."""
+    return is_accepted(_UNREAD, accepted) if code == UNCHECKED else code in accepted
+
+
 def check_accepted(accepted: Collection[str]) -> None:
     """Raise SurecountError if one of the codes given with ``--accept`` does not exist."""
-    if unknown := sorted(set(accepted) - set(ACCEPTABLE)):
+    check_names(accepted, [_UNREAD])
+    if unknown := sorted(code for code in accepted if code not in ACCEPTABLE and not is_unchecked(code)):
         raise SurecountError(f"--accept {unknown[0]}: no such code", f"use one of {', '.join(ACCEPTABLE)}")

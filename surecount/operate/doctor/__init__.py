@@ -9,6 +9,7 @@ from collections.abc import Callable, Collection, Mapping
 from dataclasses import replace
 
 from surecount._util import clock
+from surecount._util.accepted_checks import check_names
 from surecount.answers.view import reports
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.kafka.admin import Admin
@@ -20,7 +21,7 @@ from surecount.operate.doctor import ask_flink, ask_journal, ask_kafka, lost_sta
 from surecount.operate.doctor.ask_rights import lacking, transactional_ids
 from surecount.operate.doctor.checks import BEFORE_START, CHECKS
 from surecount.operate.doctor.facts import NOT_ASKED, Away, Broken, Facts, KafkaFacts, LedgerFacts, Unknown
-from surecount.operate.doctor.findings import Row, alarming, examine, is_blind, needs_all
+from surecount.operate.doctor.findings import Row, alarming, examine, is_blind, of_check
 from surecount.operate.doctor.hiccups import confirmed
 from surecount.operate.doctor.schema_rules import ask_misfits, ask_records, ask_registry
 from surecount.operate.doctor.storage_rules import ask_checkpoints
@@ -36,6 +37,7 @@ def diagnose(
     A check that an error keeps from looking is tried again, and is then ``broken``. So is one that may not look,
     unless ``accept`` has its code. Raises SurecountError if the pipeline's own Kafka, or Flink, does not answer.
     """
+    check_names(accept, [check.id for check in CHECKS])
 
     def look() -> Facts:
         flink.free_slots()
@@ -49,7 +51,7 @@ def diagnose(
     # The monitor has an alert for a pathway's cluster that is down. Here, only its checks can tell.
     remote = {name: Broken(kafka.why) if isinstance(kafka, Away) else kafka for name, kafka in facts.remote.items()}
     rows = examine(CHECKS, replace(facts, remote=remote))
-    return [Row(row.check, tuple(map(alarming, row.findings))) for row in rows] if needs_all(accept) else rows
+    return [Row(row.check, tuple(alarming(of_check(row.check.id, row.findings), accept))) for row in rows]
 
 
 def gather(

@@ -6,9 +6,9 @@ from collections.abc import Callable, Collection, Iterable
 from dataclasses import asdict, dataclass, field, replace
 from typing import Any, Literal
 
+from surecount._util import accepted_checks
 from surecount.cluster.flink.launchers import for_application
 from surecount.cluster.flink.subtasks import Subtasks
-from surecount.errors import UNCHECKED
 from surecount.operate.doctor.applications import is_of_application
 from surecount.operate.doctor.facts import Broken, Facts, Hidden, Unknown, UnknownFactError
 
@@ -18,14 +18,15 @@ ALARMS: tuple[State, ...] = ("broken", "fail")
 """The states for which ``doctor`` and ``status`` exit with 1."""
 
 _BROKEN_FIX = "fix the error above; until then, this check cannot find its hazard"
-HIDDEN_FIX = f"grant the rights of `surecount acls PIPELINE`; if that cannot help, add --accept {UNCHECKED}"
+_HIDDEN_FIX = "grant the rights of `surecount acls PIPELINE`; if that cannot help, add --accept {code}"
 
 
 @dataclass(frozen=True)
 class Finding:
     """One observation. ``mend`` replaces the check's general advice. ``subtasks`` are the figures behind ``seen``.
 
-    An unknown one ``is_hidden`` if the check applies, but was not allowed to look.
+    An unknown one ``is_hidden`` if the check applies, but was not allowed to look. ``check`` is the name by which
+    ``--accept`` takes it.
     """
 
     state: State
@@ -33,6 +34,7 @@ class Finding:
     mend: str = ""
     subtasks: Subtasks | None = None
     is_hidden: bool = field(default=False, compare=False)
+    check: str = field(default="", compare=False)
 
     def to_dict(self) -> dict[str, Any]:
         """Convert to JSON."""
@@ -50,14 +52,21 @@ def unchecked(fact: Unknown, subject: str = "") -> Finding:
     return Finding("unknown", seen, is_hidden=isinstance(fact, Hidden))
 
 
-def alarming(finding: Finding) -> Finding:
-    """The finding for a command that must not succeed without its check."""
-    return Finding("broken", finding.seen, HIDDEN_FIX) if finding.is_hidden else finding
+def of_check(check: str, findings: Iterable[Finding]) -> list[Finding]:
+    """Give findings the name of their check."""
+    return [replace(finding, check=check) for finding in findings]
 
 
-def needs_all(accept: Collection[str]) -> bool:
-    """Whether a command with these codes fails for a check that was not allowed to look."""
-    return UNCHECKED not in accept
+def alarming(findings: Iterable[Finding], accept: Collection[str]) -> list[Finding]:
+    """The findings for a command that must not succeed without each check, unless it is to ``accept`` that."""
+    judged = []
+    for finding in findings:
+        if finding.is_hidden and not accepted_checks.is_accepted(finding.check, accept):
+            fix = _HIDDEN_FIX.format(code=accepted_checks.code_of(finding.check))
+            judged.append(replace(finding, state="broken", mend=fix))
+        else:
+            judged.append(finding)
+    return judged
 
 
 def is_blind(findings: Iterable[Finding]) -> bool:

@@ -8,6 +8,7 @@ from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 
 from surecount._util import clock
+from surecount._util.accepted_checks import check_names
 from surecount._util.wording import plural
 from surecount.answers.view.reports import read_all
 from surecount.cluster.flink import metrics
@@ -18,17 +19,20 @@ from surecount.cluster.flink.snapshots import Folders, kept_reader
 from surecount.cluster.kafka.refusals import mend_of
 from surecount.cluster.kafka.topics import ids_of
 from surecount.cluster.local.own_client import environment_for
-from surecount.errors import SurecountError
+from surecount.errors import UNCHECKED, SurecountError
 from surecount.history.cuts.checkpointed_output import left_unwritten
 from surecount.model.config import Job, Kafka, Pipeline
 from surecount.operate.doctor import flow_rules, replicas, topic_ids
 from surecount.operate.doctor.ask_flink import job_facts
 from surecount.operate.doctor.ask_kafka import or_unknown
 from surecount.operate.doctor.facts import NOT_ASKED, Hidden, JobFacts, Unknown
-from surecount.operate.doctor.findings import HIDDEN_FIX, Finding, alarming, is_blind, unchecked
+from surecount.operate.doctor.findings import Finding, alarming, is_blind, of_check, unchecked
 from surecount.operate.doctor.hiccups import confirmed
 from surecount.operate.doctor.job_rules import check_job, check_lost_commits
 from surecount.operate.doctor.view_rules import check_stores
+
+CHECKS = ("committed_output", "failed_commits", "in_sync", "journal", "run_ledger", "same_topics", "view", "watermarks")
+"""The checks of ``status`` that may lack a right. They have the names of the doctor's, if it has them, too."""
 
 _FINE = ("RUNNING", "FINISHED", "CANCELED")
 # Flink has few facts about jobs in other states, which begin or end.
@@ -50,20 +54,23 @@ class JobHealth:
     notes: tuple[str, ...] = ()
 
 
-def of_jobs(flink: Flink, names: Collection[str] | None = None, *, is_strict: bool = False) -> list[JobHealth]:
+def of_jobs(
+    flink: Flink, names: Collection[str] | None = None, *, accept: Collection[str] = (UNCHECKED,)
+) -> list[JobHealth]:
     """Check all jobs, or those with some names, the newest first. A failed job is no problem if a newer has its name.
 
     A check that an error keeps from looking is tried again, and is then a problem, unless the job has another one.
-    If it ``is_strict``, so is a check that may not look.
+    So is a check that may not look, unless ``accept`` has its code.
     """
+    check_names(accept, CHECKS)
     checked = confirmed(lambda: _check_all(flink, names), lambda jobs: any(is_blind(findings) for _, findings in jobs))
-    return [_health(job, [*map(alarming, findings)] if is_strict else findings) for job, findings in checked]
+    return [_health(job, alarming(findings, accept)) for job, findings in checked]
 
 
-def of_cluster(flink: Flink, *, is_strict: bool = False) -> tuple[list[str], list[JobHealth]]:
+def of_cluster(flink: Flink, *, accept: Collection[str] = (UNCHECKED,)) -> tuple[list[str], list[JobHealth]]:
     """Check a cluster on other hosts. Returns the problems of its JobManagers, and its jobs if they can be checked."""
     problems = [f"the JobManager at {url} is not in service: {why}" for url, why in flink.out_of_service().items()]
-    jobs = or_unknown(lambda: of_jobs(flink, is_strict=is_strict))
+    jobs = or_unknown(lambda: of_jobs(flink, accept=accept))
     return ([*problems, jobs.why], []) if isinstance(jobs, Unknown) else (problems, jobs)
 
 
@@ -84,8 +91,7 @@ def _health(job: FlinkJob, findings: Sequence[Finding]) -> JobHealth:
     problems = [finding.seen for finding in findings if finding.state == alarm]
     notes = [finding.seen for finding in findings if finding.state not in ("ok", alarm)]
     notes += {fix: None for problem in problems if (fix := fix_of(problem) or mend_of(problem))}
-    if problems and alarm == "broken" and any(finding.mend == HIDDEN_FIX for finding in findings):
-        notes.append(HIDDEN_FIX)
+    notes += {finding.mend: None for finding in findings if finding.is_hidden and finding.state == alarm}
     return JobHealth(job.id, job.name, job.state, job.started_ms, tuple(problems), tuple(notes))
 
 
@@ -158,9 +164,12 @@ def _check(cluster: _Cluster, job: FlinkJob, doubled: str | None, *, replaced: b
     if job.state in _CHECKED:
         findings += _check_running(cluster, job, ledger)
     if not replaced and not isinstance(ledger, Unknown):
-        findings += _check_cancelled(cluster, job, ledger) if job.state == "CANCELED" else []
+        findings += of_check(
+            "committed_output", _check_cancelled(cluster, job, ledger) if job.state == "CANCELED" else []
+        )
         lost = or_unknown(ledger.lost)
-        findings.append(unchecked(lost, job.name) if isinstance(lost, Unknown) else check_lost_commits(job.name, lost))
+        of_commits = unchecked(lost, job.name) if isinstance(lost, Unknown) else check_lost_commits(job.name, lost)
+        findings += of_check("failed_commits", [of_commits])
     return findings
 
 
@@ -207,14 +216,17 @@ def _check_running(cluster: _Cluster, job: FlinkJob, ledger: Ledger | Unknown) -
         cause = pipeline if isinstance(pipeline, Unknown) else NOT_ASKED
         return [
             *check_job(cluster.facts(job), now_ms),
-            unchecked(cause, f"{job.name}: {flow_rules.NOT_CHECKED}"),
+            *of_check("run_ledger", [unchecked(cause, f"{job.name}: {flow_rules.NOT_CHECKED}")]),
             Finding("unknown", f"{job.name}: its topics are unknown: {cause.why}"),
         ]
     ours = _job_of(pipeline, job)
     facts = cluster.facts(job, ours.inputs)
-    findings = [*check_job(facts, now_ms), *flow_rules.check_job(facts, pipeline, ours, run, now_ms)]
+    findings = [
+        *check_job(facts, now_ms),
+        *of_check("watermarks", flow_rules.check_job(facts, pipeline, ours, run, now_ms)),
+    ]
     if isinstance(ids := topic_ids.current_ids(pipeline, ours), Unknown):
         ids = Hidden(ids.why)  # the brokers may require client properties, which the ledger does not hold
     else:
-        findings += replicas.check_job(job.name, pipeline.kafka, {*ours.inputs, *ours.outputs})
-    return [*findings, *topic_ids.check_job(job.name, run, ids)]
+        findings += of_check("in_sync", replicas.check_job(job.name, pipeline.kafka, {*ours.inputs, *ours.outputs}))
+    return [*findings, *of_check("same_topics", topic_ids.check_job(job.name, run, ids))]

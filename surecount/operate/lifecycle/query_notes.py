@@ -74,6 +74,21 @@ def warnings(query: Query, answer: Answer, jobs: Mapping[str, str] | None) -> It
     yield from answer.notes
 
 
+def check_kept(query: Query, answer: Answer, *, in_python: bool = False) -> None:
+    """Raise SurecountError if an answer lacks deleted windows. A script would take them for times without usage."""
+    if answer.deleted_before is None:
+        return
+    first = local_time(answer.deleted_before, query.zone_name)
+    later = f'since="{first}"' if in_python else f"--from {first}"
+    of_period = 'period="NAME"' if in_python else "--period NAME"
+    raise SurecountError(
+        f"the answer is incomplete: totals of {query.aggregate.name} before {first} are deleted",
+        f"ask with `{later}`; for earlier times, ask an aggregate that is kept longer, or a closed period with "
+        f"`{of_period}`",
+        exit_code=1,
+    )
+
+
 def about_question(
     answers: Answers, query: Query, answer: Answer, file: Path, key: Sequence[str], *, in_python: bool = False
 ) -> Iterator[str]:

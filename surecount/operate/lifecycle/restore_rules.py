@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from surecount.cluster.flink import placement_rules
-from surecount.cluster.flink.accepted import ACCEPTABLE, NAMESAKE
+from surecount.cluster.flink.accepted import ACCEPTABLE, NAMESAKE, accepts
 from surecount.cluster.flink.launchers import APPLICATION, IN_DEPLOYMENT, launcher_of
 from surecount.cluster.flink.run_ledger import Run
 from surecount.cluster.flink.snapshots import Committable, Snapshot, lineage
@@ -87,7 +87,7 @@ def check_restore(
         *_misfits(pipeline, job, snapshot.run, runs, _before_upgrade(snapshot, runs)),
         *_placement(pipeline, job, snapshot.run),
     ]
-    if left := [refusal for refusal in refusals if refusal.code not in accepted]:
+    if left := [refusal for refusal in refusals if not accepts(accepted, refusal.code)]:
         raise SurecountError(
             f"{job.name} cannot continue exactly from {snapshot.path}:\n" + "\n".join(map(str, left)),
             exit_code=1,

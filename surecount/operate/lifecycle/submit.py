@@ -12,7 +12,7 @@ from surecount._util.clock import now_ms
 from surecount._util.temporary import Folder
 from surecount._util.wording import plural
 from surecount.cluster.flink import job_jars, placement_rules, zone_rules
-from surecount.cluster.flink.accepted import check_accepted
+from surecount.cluster.flink.accepted import accepts, check_accepted
 from surecount.cluster.flink.client import versions
 from surecount.cluster.flink.code import (
     can_place_evenly,
@@ -388,7 +388,7 @@ def offset_resets(job: Job, run: Run) -> list[str]:
     try:
         available = topics.offsets(*patterns.reads(job))
     except SurecountError:
-        if "unchecked" in run.accepted:
+        if accepts(run.accepted, "unchecked"):
             return []
         raise
     return resets(run.offsets, available)

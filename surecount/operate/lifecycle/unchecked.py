@@ -7,9 +7,10 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from surecount._util import accepted_checks
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.local.stack import Stack
-from surecount.errors import UNCHECKED, DeniedError, SurecountError
+from surecount.errors import DeniedError, SurecountError
 from surecount.history.cuts.aborted_results import undecided_output
 from surecount.history.cuts.checkpointed_output import left_unwritten
 from surecount.model.config import Pipeline
@@ -19,6 +20,8 @@ if TYPE_CHECKING:
     from surecount.audit.books.report import Report
 
 NO_LEDGER = "the cluster's run ledger cannot be read"
+_COMMITTED = "committed_output"
+"""The one check of ``view --once``. ``status`` has it, too."""
 
 
 def with_unread_ledger(report: Report, read_from: Flink | None, directory: Path, flink: str | None) -> Report:
@@ -44,6 +47,7 @@ def unwritten_output(
 
     A view needs no Flink and no right to transactions. Without them, Kafka has to show that nothing is left to commit.
     """
+    accepted_checks.check_names(accept, [_COMMITTED])
     try:
         return left_unwritten(pipeline, pipeline.aggregate_job, Flink(flink_url(directory, flink)))
     except SurecountError as error:
@@ -55,10 +59,10 @@ def unwritten_output(
             why, cure = "no cluster is named", "name the job's cluster with --flink"
         else:
             return error.saying(f"{unknown}: {error.message}")
-    if UNCHECKED in accept:
+    if accepted_checks.is_accepted(_COMMITTED, accept):
         on_note(f"{unknown}: {why}")
     elif undecided := undecided_output(pipeline):
-        cures = f"see `surecount status`, {cure}, or add --accept {UNCHECKED}"
+        cures = f"see `surecount status`, {cure}, or add --accept {accepted_checks.code_of(_COMMITTED)}"
         return SurecountError(f"{unknown}: {undecided}, and {why}", cures)
     return None
 

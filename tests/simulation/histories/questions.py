@@ -49,10 +49,18 @@ class Questions:
                 raise Fault(kind, text)
         return is_right
 
+    def _view_answer(self, *question: str) -> Any:
+        """The JSON of a query, which must exit with 1 just if it lacks deleted windows."""
+        done = self._desk.run("query", *question, "--json")
+        answer = json.loads(done.out or "null")
+        if answer is None or done.code != ("deleted_before" in answer):
+            raise Fault("query fails", done)
+        return answer
+
     def _rows(self, aggregate: str) -> tuple[list[Row], bool]:
         """The view's rows of closed windows, and whether all are right. Running totals are judged, too."""
         has_running = self._model.rules.has_running
-        answer = self._desk.ask("query", aggregate, "--all", *["--open"] * has_running)
+        answer = self._view_answer(aggregate, "--all", *["--open"] * has_running)
         self._desk.answers.append(answer["rows"])
         rows = [row for row in answer["rows"] if not (has_running and row.get("open"))]
         if not has_running:
@@ -101,7 +109,7 @@ class Questions:
             for (_, (who,)), events in self._model.cells("daily", 0, self._desk.closed_until("daily")).items():
                 by_customer[who] += events
             closed = ("--to", iso(self._desk.closed_until("daily")))
-            rows = self._desk.ask("query", "daily", "--group-by", "who", *closed)["rows"]
+            rows = self._view_answer("daily", "--group-by", "who", *closed)["rows"]
             found = {row["key"]["who"]: [figure_of(row, figure) for figure in _SUMS] for row in rows}
             expected = {who: [FIGURES[figure](events) for figure in _SUMS] for who, events in by_customer.items()}
             if found != expected:

@@ -34,7 +34,7 @@ export async function get(url, more = {}) {
   }
   const content = await answer.json().catch(() => ({ error: `The view answers with status ${answer.status}.` }));
   const outage = answer.status === 503 ? unavailable(content.error) : null;
-  const isLasting = [400, 403].includes(answer.status) || /^ask for a shorter time/.test(content.hint);
+  const isLasting = [400, 403, 409].includes(answer.status) || /^ask for a shorter time/.test(content.hint);
   throw Object.assign(new Error(outage ?? [content.error, content.hint].filter(Boolean).join(" – ")), { isLasting });
 }
 

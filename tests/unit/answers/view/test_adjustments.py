@@ -22,7 +22,7 @@ from surecount.history.outputs.merging import Correction
 from surecount.model.config import Pipeline
 from tests.support.adjusted_view import CORRECTIONS, PARTITIONS, RESULTS, Life, Topics
 from tests.support.examples import few_cases, full_suite_only
-from tests.support.filled_view import shop
+from tests.support.filled_view import get, served, shop
 from tests.support.measured_view import Event, ask, encoded, event, events, measured, measures_of, output, stamp
 
 
@@ -129,6 +129,11 @@ def test_an_adjustment_is_listed_and_booked_and_closes_no_window(view: dict[str,
     assert answer.as_of.watermark == row["end"] and "--settle" in answer.notes[0]
     columns = columns_of(query, answer.rows)
     assert dict(zip(columns, next(cells_of(answer.rows, columns)), strict=True))["unsettled"] == "max.n"
+    with served(pipeline) as url:
+        path = f"{url}/v1/{query.aggregate.name}"
+        for question in ("?at_least=max.n=7", "?order=-max.n", "/csv?at_least=max.n=99&group_by=customer"):
+            assert get(path + question).status_code == 409
+        assert len(get(f"{path}?at_least=n=5&order=min.n").json()["rows"]) == 1
     listed = [(one["count"], *one["adjustment"].values()) for one in answers.corrections(query).rows]
     assert listed == [
         (-1, "void-2", "sent twice"),

@@ -6,6 +6,7 @@ import json
 import socket
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 
@@ -14,7 +15,9 @@ import requests
 
 from surecount._util.waiting import wait_until
 from surecount.answers.view.answers import Answers
+from surecount.answers.view.database import Database
 from surecount.answers.view.openapi import document
+from surecount.answers.view.store import Store
 from surecount.errors import SurecountError
 from surecount.model.config import Pipeline
 from tests.support.examples import few_cases, full_suite_only
@@ -42,6 +45,22 @@ def test_questions_and_pages(pipeline: Pipeline) -> None:
         about = get(f"{url}/v1").json()
         assert about["aggregates"][0]["name"] == "per_customer" and about["as_of"]["store"] == "primary"
         assert get(f"{url}/v1/openapi.json").json() == document(pipeline)
+
+
+def test_a_question_may_name_its_measures(pipeline: Pipeline) -> None:
+    with served(pipeline) as url:
+        assert get(f"{url}/v1/per_customer?limit=1&measure=count").json()["rows"][0]["sum"] == {}
+        assert get(f"{url}/v1/per_customer?limit=1&measure=amount").json()["rows"][0]["sum"] == {"amount": 100}
+        assert "amount" not in get(f"{url}/v1/per_customer/csv?measure=count").text
+        assert get(f"{url}/v1/per_customer?measure=nothing").status_code == 400
+
+
+def test_a_download_says_that_windows_are_deleted(pipeline: Pipeline) -> None:
+    with closing(Store(Database(pipeline.name, pipeline.view), pipeline.name, {})) as store:
+        store.expire({"per_customer": json.loads(SOME[5])["end"]})
+    with served(pipeline) as url:
+        head, *lines = get(f"{url}/v1/per_customer/csv").text.splitlines()
+    assert head.endswith(",incomplete") and lines[0].endswith(",false") and lines[-1].strip(",") == "true"
 
 
 def test_an_unchanged_answer_is_not_sent_again(pipeline: Pipeline) -> None:

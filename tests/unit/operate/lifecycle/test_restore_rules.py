@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from surecount.cluster.flink import snapshots
-from surecount.cluster.flink.accepted import ACCEPTABLE
+from surecount.cluster.flink.accepted import ACCEPTABLE, check_accepted
 from surecount.cluster.flink.run_ledger import Run
 from surecount.cluster.flink.snapshots import Snapshot
 from surecount.cluster.flink.storage import Folder
@@ -140,6 +140,10 @@ def test_a_recreated_topic_is_refused_if_its_first_records_would_be_skipped() ->
 
 def test_offsets_are_unchecked_if_kafka_does_not_answer() -> None:
     assert codes(held=None) == {"unchecked"}
+    check_restore(pipeline(), JOB, NEWEST, NEWEST, None, 1, ["unchecked:unread_records"])
+    check_accepted(["unchecked:unread_records"])
+    with pytest.raises(SurecountError, match="no such check"):
+        check_accepted(["unchecked:journal"])
 
 
 def test_the_missing_records_are_named() -> None:
