@@ -68,6 +68,7 @@ FORMATS = (
     Format("notes of lost records", f"{_MEMBER} in each note", "history.evidence.input.noted"),
     Format("days of subtotals", "part of each file's name", "audit.subtotals.day_files"),
     Format("raw ids, beside subtotals", "part of each file's name", "audit.proofs.copies.raw_ids"),
+    Format("notes of retries, beside subtotals", f"{_MEMBER} in each file", "audit.proofs.copies.retry_notes"),
     Format("spool folder", f"{_MEMBER} in `spool.json`, and in each segment", "feed.spool.folder"),
     Format("position of a spool", f"{_MEMBER} in its commit's metadata", "cluster.kafka.spool_positions"),
     Format("position of `send`", f"{_MEMBER} in its commit's metadata", "feed.send.lines"),

@@ -20,6 +20,7 @@ from surecount.audit.books.copy_books import CopyQuestion
 from surecount.audit.books.differences import Difference, Kind
 from surecount.audit.books.report import Report, joined
 from surecount.audit.count.discarding import discard_stored
+from surecount.audit.proofs.copies.voided_retries import with_voided_retries
 from surecount.audit.proofs.view.tables import Open
 from surecount.audit.records.times import format_rfc3339
 from surecount.audit.subtotals.store import Subtotals
@@ -132,6 +133,7 @@ def audit(
         notes.append(f"subtotals are not kept, so the next audit counts again: {subtotals.problem}")
 
     # 7. Report the books, with the losses, and with the windows that they cover.
+    report = with_voided_retries(report, pipeline, question.history, scope, timeout_s)
     if not report.balanced:
         doubts += run_code.notes_on(past.versions)
         notes += dict.fromkeys(doubts)

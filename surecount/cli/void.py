@@ -32,6 +32,7 @@ from surecount.cluster.flink.code import check_decode
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY
 from surecount.errors import SurecountError
+from surecount.history.evidence.once import COPIES
 from surecount.history.ledger import history
 from surecount.history.outputs.parsing import to_json
 from surecount.history.periods.bounds import optional_range
@@ -67,7 +68,8 @@ def void(
     ] = False,
     wait: Annotated[str, typer.Option(help="Wait for unsettled windows that close within this time, or 0.")] = "1 min",
     accept: Annotated[
-        list[str] | None, typer.Option(metavar="CODE", help=f"Void despite a refusal: {NOT_FOUND}, {RECORDS_GONE}.")
+        list[str] | None,
+        typer.Option(metavar="CODE", help=f"Void despite {NOT_FOUND} or {RECORDS_GONE}, or the {COPIES} of a close."),
     ] = None,
     timeout: Annotated[str, typer.Option(help="Wait this long for the running jobs to catch up.")] = "2 min",
     yes: Annotated[bool, typer.Option("--yes", "-y", help="Do not ask for confirmation.")] = False,

@@ -80,8 +80,8 @@ def test_subtotals_know_the_first_record_after_kafka_has_deleted_it(simulate):
     owner.skip_to("2025-03-02")
 
     refusal = owner.refusal(*CLOSE_FEBRUARY)
-    assert 'id "once"' in refusal and "`surecount void PIPELINE --id ID`" in refusal
-    owner.command("void", "--id", "once", *REASON, "--accept", "records_gone")
+    assert 'id "once"' in refusal and "`surecount void PIPELINE --accept copies --reason TEXT`" in refusal
+    owner.command("void", "--accept", "copies", *REASON)
     assert owner.close_february()[0] == 10
     assert owner.ask("query", "monthly", "--period", "jan", "--adjustments")["rows"] == []
 

@@ -392,6 +392,7 @@ def test_a_store_that_cannot_be_written_costs_only_time(simulate, tmp_path, monk
 
 def test_small_files_are_merged_and_old_ones_removed(simulate, monkeypatch):
     monkeypatch.setattr(upkeep, "AT_ONCE", 3)
+    monkeypatch.setattr(upkeep, "RETRY_MS", 0)
     meter = make(simulate, "", FORGETFUL)
     for _ in range(3):
         meter.send(1)

@@ -6,8 +6,12 @@ from dataclasses import dataclass
 from typing import Any
 
 from surecount.audit.records.times import format_rfc3339
+from surecount.history.journal.entries import Origin
 from surecount.history.versions import NO_PAST, Past
-from surecount.model.spec import FOREVER
+from surecount.model.spec import DAY_MS, FOREVER
+
+RETRY_MS = 31 * DAY_MS
+"""A search for first records is evidence if it reaches so far back. That is the longest month."""
 
 
 @dataclass(frozen=True)
@@ -47,6 +51,11 @@ class CopyBooks:
     - ``sent_again``: dropped copies in these windows that repeat an event of other windows, beyond the horizon
     - ``shared_from``: records that were skipped seem to have ids of these windows, from this Kafka timestamp on
     - ``seen_from``: the Kafka timestamp before which no id was sought; None if all records were seen
+    - ``to_void``: the first few thousand records that repeat an id which counts already
+    - ``has_deleted``: whether Kafka has deleted a record of an id that counts twice, so that no recount reads both
+    - ``beyond_void``: the number of such repeats that are deleted, and that the continuous audit has not noted in time
+    - ``lost``: the times of deleted records whose ids nobody has stored, as intervals
+    - ``unsearched``: the times of deleted records whose earlier copies nobody has sought
     """
 
     dropped: int
@@ -59,6 +68,11 @@ class CopyBooks:
     sent_again: int = 0
     shared_from: int = FOREVER
     seen_from: int | None = None
+    to_void: tuple[Origin, ...] = ()
+    has_deleted: bool = False
+    beyond_void: int = 0
+    lost: tuple[tuple[int, int], ...] = ()
+    unsearched: tuple[tuple[int, int], ...] = ()
 
     def to_dict(self) -> dict[str, Any]:
         """The JSON object in a statement. It has no examples, as these quote records."""

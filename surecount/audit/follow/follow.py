@@ -28,6 +28,7 @@ from surecount.audit.follow.ingest import IngestFollower
 from surecount.audit.follow.keeping import Keeping, pause_after
 from surecount.audit.follow.proven import ALIVE_MS, Proofs, Proven, check, digests_of
 from surecount.audit.follow.resting import Resting
+from surecount.audit.follow.retries import RetrySearch
 from surecount.audit.follow.saving import Saving
 from surecount.audit.proofs.adjustments.log import Log
 from surecount.audit.subtotals.times import united
@@ -124,6 +125,7 @@ class Follower:
         self._ingest_due, self._ingest_problem = -math.inf, ""
         self._keeping = Keeping(pipeline, self._note)
         self._delegation = Delegation(runner or Pool(), share, timeout_s, self._while_waiting, self._note)
+        self._retries = RetrySearch(self._note)
         self._code = CodeWatch()
         self._saving = Saving(store)
         self._cut: Cut | None = None
@@ -241,6 +243,7 @@ class Follower:
                 self._follow_ingest_job(self._ingest)
             elif self._cut is not None:
                 self._ingest.step(self._newest, self._cut, self._versions, self._take_ingest, self._keeping.store)
+                self._search_retries(self._ingest, self._newest, self._versions)
             self._ingest_problem = ""
         except self._passing as error:
             if error.message != self._ingest_problem:
@@ -259,6 +262,15 @@ class Follower:
         if cut.has_group and versions == self._ingest_past().versions:
             self.check_topics(ids_of(stage.source_kafka, {topic for topic, _ in (*cut.sources, *cut.outputs)}))
             ingest.step(newest, cut, versions, self._take_ingest, self._keeping.store)
+            self._search_retries(ingest, newest, versions)
+
+    def _search_retries(self, ingest: IngestFollower, newest: Pipeline, versions: Sequence[ConfigVersion]) -> None:
+        if (store := self._keeping.store) is None or not (versions and newest.source.id_fields):
+            return
+        told = len(self._notes)
+        self._retries.run_if_due(newest, versions, store, offsets(ingest.head.positions))
+        if len(self._notes) > told:
+            self._save(behind=0)
 
     def _take_ingest(self, report: Report, passed: Mapping[str, list[int]]) -> None:
         self._count.report_all(Differences.of(report.differences, report.difference_count))

@@ -16,6 +16,7 @@ from surecount.audit.follow import digest_files
 from surecount.audit.follow.digest_files import DigestFiles, shelves_in
 from surecount.audit.follow.window_digests import Digest, Window, add_outputs, mismatches
 from surecount.audit.proofs.adjustments.log import Log
+from surecount.audit.proofs.adjustments.spelling import entry_of
 from surecount.audit.records.times import format_rfc3339
 from surecount.audit.subtotals.times import Times, as_times, meets
 from surecount.cluster.kafka.alignment import Run
@@ -131,22 +132,32 @@ def check(
 
     def read_between(begins: Positions, ends: Positions, into: dict[Window, Digest], sign: int = 1) -> bool:
         """Add the outputs between two positions, unless Kafka has deleted some."""
+        return scan_between(begins, ends, lambda values: add_outputs(into, values, sign))
+
+    def scan_between(begins: Positions, ends: Positions, take: Callable[[list[bytes | None]], object]) -> bool:
         first, last = offsets(begins), offsets(ends)
         ranges = {at: (first.get(at, 0), last.get(at, 0)) for at in frozen if first.get(at, 0) < last.get(at, 0)}
         if any(begin < kept[at][0] for at, (begin, _) in ranges.items()):
             return False
         for runs in log.read(ranges):
-            add_outputs(into, _values(runs), sign)
+            take(_values(runs))
         return True
 
     def has(start: int) -> bool:
         return close.begin <= start < close.end
 
+    # An adjustment is proven with its entry, which the caller may have done. So it leaves its window judged.
+    unjudged, unread_adjustments = dict[Window, Digest](), dict[Window, Digest]()
+
+    def take_unjudged(values: list[bytes | None]) -> None:
+        add_outputs(unjudged, [value for value in values if entry_of(value or b"") is None])
+        add_outputs(unread_adjustments, [value for value in values if entry_of(value or b"") is not None])
+
     judged, behind = {*close.aggregates}, set[str]()
     for head in heads:
-        unjudged, inputs = dict[Window, Digest](), offsets(head.inputs)
+        inputs = offsets(head.inputs)
         has_lost = any(inputs.get(at, 0) < low for at, (low, _) in kept.items() if at not in frozen)
-        if has_lost or not read_between(head.judged, close.positions, unjudged):
+        if has_lost or not scan_between(head.judged, close.positions, take_unjudged):
             judged.clear()
         doubted = {name for name, starts in head.doubted.items() if meets(starts, close.begin, close.end)}
         judged -= judged if "" in doubted else doubted
@@ -154,9 +165,8 @@ def check(
         behind |= {name for name, starts in head.waiting.items() if any(map(has, starts))}
 
     own = heads[0]
-    proven = Proven(
-        frozenset(judged - behind), entries=frozenset(own.entries), is_behind=bool(judged & behind), at_ms=own.at_ms
-    )
+    is_behind = bool(judged & (behind | {name for name, start, _ in unread_adjustments if has(start)}))
+    proven = Proven(frozenset(judged - behind), entries=frozenset(own.entries), is_behind=is_behind, at_ms=own.at_ms)
     if not (
         read_between(own.outputs, close.positions, digests) and read_between(close.positions, own.outputs, digests, -1)
     ):

@@ -126,7 +126,7 @@ class RawIntake:
         if self._copies is not None:
             self._copies.take(version, [run], judged, ids, origins)
         if self._before is not None:
-            self._before.take(run, ids["id"], judged.times)
+            self._before.take(run, ids, judged.times)
         # Only a relay topic's headers are trusted. Elsewhere any producer may set ``surecount.omitted``.
         contents = contents_of(messages, timestamps, headers, are_copies=topic in self._relayed)
         columns = {"id": ids["id"], "check": ids["check"], "time": np.where(accepted, judged.times, timestamps)}

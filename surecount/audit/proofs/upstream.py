@@ -149,7 +149,7 @@ class Upstream:
             markers = Markers(journal, pipeline.topics.replay, id_fields, add_events)
             check, before = None, None
             if self._copies is not None:
-                check = CopyCheck(self._copies, pipeline, self._versions, journal, by_id)
+                check = CopyCheck(self._copies, pipeline, self._versions, journal, by_id, raw.pathway_partitions)
             if self._copies is not None and self._has_kafka:
                 before = files.enter_context(closing(EarlierRecords(self._copies, pipeline, self._versions, cut)))
             intake = RawIntake(
@@ -178,17 +178,24 @@ class Upstream:
             too_late = np.fromiter(markers.too_late(one.begin for one in self._versions), np.uint64)
             for part in by_origin.parts():
                 judge = OriginJudge(raw, part.get("raw", np.zeros(0, RAW)), events)
-                add_events(_match(judge, part, [*copies.reasons], too_late, of_range))
+                accepted = _match(judge, part, [*copies.reasons], too_late, of_range)
+                add_events(accepted)
+                if check is not None and before is not None and "early" in part:
+                    before.add_clean_to(check, accepted.compress(judge.lacks(accepted["origin"])))
             by_origin.close()
+            if check is not None and before is not None:
+                before.add_deleted_to(check)
             for part in by_id.parts():
                 if "events" in part:
                     events.judge(earlier.joined(part["events"], markers))
                 if check is not None:
                     check.compare(part, part.get("events"), events.void)
             books = accounts.books(pathway.name for pathway in pipeline.pathways)
-            copy_books = check.books(cut, books.total, self._timeout_s) if check else None
-            if copy_books is not None and before is not None:
-                copy_books = before.told(copy_books)
+            copy_books = None
+            if check is not None and before is not None:
+                copy_books = before.books(check, events.void, books.total, self._timeout_s)
+            elif check is not None:
+                copy_books = check.books(cut, books.total, self._timeout_s)
 
         by_reason = raw.by_reason
         if of_range is not None and books.balanced:  # otherwise, the books of all records show what is wrong

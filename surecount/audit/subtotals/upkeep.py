@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Hashable, Iterable, Iterator, Sequence
+from itertools import takewhile
 
 from surecount._util import clock
+from surecount.audit.books.copy_books import RETRY_MS
 from surecount.audit.subtotals import collector, volumes
 from surecount.audit.subtotals.choice import are_adjacent, gaps, in_a_row, overlap, spanned
 from surecount.audit.subtotals.days import day_of, hour_of
@@ -50,8 +52,9 @@ def compact(store: Subtotals) -> None:
 def remove_useless(store: Subtotals, begins: Offsets) -> None:
     """Remove expired files, and those whose records others have. Raises SurecountError.
 
-    A file has expired once Kafka's ``begins`` have passed it, and the job has forgotten its ids. A file of other rules
-    stays as long, if it has ids that no other file has: Kafka may delete their records at any time.
+    A file has expired once Kafka's ``begins`` have passed it, the job has forgotten its ids, and no search for retries
+    needs them. A file of other rules stays as long, if it has ids that no other file has: Kafka may delete their
+    records at any time.
     """
     manifest = store.manifest
     holding = store.heads()
@@ -118,16 +121,21 @@ def ids_kept_ms(versions: Sequence[ConfigVersion]) -> int:
 
 def _expired(store: Subtotals, row: Sequence[File], begins: Offsets) -> Iterator[File]:
     """The first files of a row, as far as they have expired."""
-    newest_ms = min(clock.now_ms(), max((file.times[-1][1] for file in row if file.times), default=0))
-    is_inline = store.rules.versions[-1].pipeline.is_inline
-    # The replay topic is never deleted, so it holds no file back.
-    replay = store.rules.versions[-1].pipeline.topics.replay
-    for file in row:
-        own = {at: end for at, (begin, end) in file.ranges.items() if begin < end}
-        raw = {at: end for at, end in own.items() if at[0] != replay}
-        is_deleted = all(end <= begins.get(at, end) for at, end in raw.items()) and any(begins.values())
-        has_ids = is_inline and any(end > newest_ms - ids_kept_ms(store.rules.versions) for _, end in file.times)
-        if has_ids or not is_deleted:
+    pipeline = store.rules.versions[-1].pipeline
+
+    def is_deleted(file: File) -> bool:
+        # The replay topic is never deleted, so it holds no file back.
+        raw = {at: end for at, (begin, end) in file.ranges.items() if begin < end and at[0] != pipeline.topics.replay}
+        return all(end <= begins.get(at, end) for at, end in raw.items()) and any(begins.values())
+
+    def latest_ms(files: Sequence[File]) -> int:
+        return min(clock.now_ms(), max((file.times[-1][1] for file in files if file.times), default=0))
+
+    deleted = [*takewhile(is_deleted, row)]
+    # Any record that Kafka still has may be a retry of the month before, and its period may be closed late.
+    needed_ms = min(latest_ms(row) - ids_kept_ms(store.rules.versions), latest_ms(deleted) - RETRY_MS)
+    for file in deleted:
+        if pipeline.is_inline and any(end > needed_ms for _, end in file.times):
             return
         yield file
 

@@ -70,11 +70,19 @@ class PeriodFacts:
 
 
 class Copies(NamedTuple):
-    """Describes the ids that count twice, and the dropped copies that differ. A recount has to begin by ``since``."""
+    """Describes the ids that count twice, and the dropped copies that differ. A recount has to begin by ``since``.
+
+    It ``has_deleted`` if Kafka lacks a record of such an id. It ``can_void`` if Kafka or the audit has a record that
+    repeats one. So many others are ``beyond_void``.
+    """
 
     counted_twice: str
     differing: Sequence[str]
     since: int
+    has_deleted: bool = False
+    can_void: bool = True
+    beyond_void: int = 0
+    search: once.Search | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -140,13 +148,16 @@ def _of_input(facts: PeriodFacts, audit: AuditFacts | None) -> Iterator[Doubt]:
     for name in audit.lacking:
         problem = f"Kafka has deleted outputs, and the rows of {name} lack records of the raw topics"
         yield Doubt(RECORDS_GONE, problem, REBUILD)
-    # The audit cannot check what is known to be lost. The code of that loss accepts this, too.
-    code = next((doubt.code for doubt in facts.of_input.doubts), RECORDS_GONE if audit.lacking else UNAUDITED)
     for problem in audit.unchecked:
-        yield Doubt(code, problem, AUDIT_FIX)
+        yield Doubt(_code_of_unchecked(facts, audit), problem, AUDIT_FIX)
     # Only after the audit: rows may also be missing since outputs are lost, and other bounds would not cure that.
     if not facts.has_rows:
         yield unbilled.of_empty(facts.neighbours)
+
+
+def _code_of_unchecked(facts: PeriodFacts, audit: AuditFacts) -> str:
+    """The audit cannot check what is known to be lost. The code of that loss accepts this, too."""
+    return next((doubt.code for doubt in facts.of_input.doubts), RECORDS_GONE if audit.lacking else UNAUDITED)
 
 
 def _of_rules(facts: PeriodFacts, audit: AuditFacts | None) -> Iterator[Doubt]:
@@ -164,8 +175,13 @@ def _of_once(facts: PeriodFacts, audit: AuditFacts | None) -> Iterator[Doubt]:
     yield from facts.of_gaps
     if audit is not None and (copies := audit.copies) is not None:
         spans = [span._replace(begin=min(span.begin, max(0, copies.since))) for span in facts.period.spans]
-        fix = partial(recount_fix, spans, facts.obstacle, facts.period.zone)
-        yield from once.of_copies(copies.counted_twice, copies.differing, fix)
+        cure = once.VOID_COPIES if copies.can_void else ""
+        if copies.counted_twice and not copies.has_deleted and facts.obstacle(spans) is None:
+            cure = recount_fix(spans, lambda _: None, facts.period.zone)
+        yield from once.of_copies(copies.counted_twice, copies.differing, cure, copies.beyond_void)
+        if copies.search is not None:
+            code = _code_of_unchecked(facts, audit)
+            yield from once.of_search(copies.search, facts.neighbours, code, has_all_records=audit.has_all_records)
 
 
 def neighbours_of(period: Period, journal: Journal, present: Collection[str]) -> once.Neighbours:

@@ -11,8 +11,10 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
+from surecount._util.wording import plural
 from surecount.engine.fields.times import to_rfc3339
 from surecount.history.evidence.doubts import Doubt
+from surecount.history.evidence.input.cut_start import INCOMPLETE
 from surecount.history.journal.advice import recount_command
 from surecount.history.journal.entries import Close, Span
 from surecount.model.config.generations import REBUILD
@@ -21,6 +23,7 @@ from surecount.model.spec import DAY_MS
 
 OVERLAP = "overlap"
 COPIES = "copies"
+VOID_COPIES = f"take out the later records with `surecount void PIPELINE --accept {COPIES} --reason TEXT`"
 
 _LONGEST_WINDOW_MS = 30 * DAY_MS
 """The limit of the setting ``window`` for a fixed length."""
@@ -39,6 +42,18 @@ class Interval(NamedTuple):
     def contains(self, other: Interval) -> bool:
         """Whether it has all times of the other."""
         return self.begin <= other.begin and other.end <= self.end
+
+
+class Search(NamedTuple):
+    """The search for the first records of retries. It has to reach ``reach_ms`` before a period.
+
+    - ``lost``: the times of deleted records whose ids nobody has stored
+    - ``unsearched``: the times of deleted records whose earlier copies nobody has sought
+    """
+
+    reach_ms: int
+    lost: Sequence[Interval]
+    unsearched: Sequence[Interval]
 
 
 WindowAt = Callable[[int], Interval]
@@ -213,17 +228,23 @@ class Neighbours:
         return f"from {self.shown(times.begin)} to {self.shown(times.end)}"
 
 
-def of_copies(counted_twice: str, differing: Sequence[str], recount_fix: Callable[[], str]) -> Iterator[Doubt]:
+def of_copies(counted_twice: str, differing: Sequence[str], cure: str, beyond_void: int) -> Iterator[Doubt]:
     """The doubt that follows from the audit's comparison of the records that share an id.
 
     ``counted_twice`` describes the ids of which several records count, if there are any. ``differing`` describes the
-    dropped copies that would have given other numbers. ``recount_fix`` names a recount that reads all their records.
+    dropped copies that would have given other numbers. ``cure`` says how to count each id once, and is empty if no
+    command can. So many repeats are ``beyond_void``, since nobody has their records.
     """
     problems, fixes = [], []
     if counted_twice:
         problems.append(counted_twice)
-        fixes.append(f"to count each id once, {recount_fix()}")
-        fixes.append("a copy of a record that Kafka has deleted needs `surecount void PIPELINE --id ID`")
+    if counted_twice and cure:
+        fixes.append(f"to count each id once, {cure}")
+    if beyond_void:
+        fixes.append(
+            f"Kafka has deleted {plural(beyond_void, 'later records')} before the audit could note them, so only "
+            "your billing system can credit these"
+        )
     if differing:
         problems += differing
         fixes.append(
@@ -233,6 +254,34 @@ def of_copies(counted_twice: str, differing: Sequence[str], recount_fix: Callabl
     if problems:
         fixes.append(f"if source.event_id is not unique, correct it, {REBUILD}")
         yield Doubt(COPIES, "; ".join(problems), "; ".join(fixes))
+
+
+def of_search(search: Search, neighbours: Neighbours, code: str, *, has_all_records: bool) -> Iterator[Doubt]:
+    """A doubt with this ``code`` if a retry may count again in a period, and no search could have seen it.
+
+    A first record matters if it is in the period itself, or if a statement of the time before has billed it.
+    """
+    period, shown = neighbours.period, neighbours.shown
+    fix = "no command brings these ids back; keep the audit's subtotals, and run `serve` all the time"
+    unseen = [times for times in (*search.lost, *search.unsearched) if times.meets(period)]
+    if unseen and not has_all_records:
+        problem = (
+            "a retry with another event time may count again unseen: Kafka has deleted records up to about "
+            f"{shown(max(times.end for times in unseen))}, and the continuous audit has not compared their ids"
+        )
+        yield Doubt(code, problem, fix)
+        return
+    # What Kafka had deleted before the first run is in no bill.
+    billing = [statement for statement in neighbours.statements if INCOMPLETE not in statement.accepted]
+    for times in reversed(search.lost):
+        lost = Interval(max(times.begin, period.begin - search.reach_ms), min(times.end, period.begin))
+        if lost.begin < lost.end and (names := [one.name for one in billing if _times_of(one).meets(lost)]):
+            problem = (
+                f"an event of {', '.join(names)} may count again unseen: Kafka has deleted records up to about "
+                f"{shown(lost.end)}, and the audit's subtotals lack their ids"
+            )
+            yield Doubt(code, problem, fix)
+            return
 
 
 def _times_of(statement: Close) -> Interval:

@@ -5,13 +5,15 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import replace
+from itertools import starmap
 
 from surecount._util.wording import plural
 from surecount.answers.view.spans import local_time
-from surecount.audit.books.copy_books import Cases, CopyBooks
+from surecount.audit.books.copy_books import RETRY_MS, Cases, CopyBooks
 from surecount.audit.books.report import Report
 from surecount.engine.fields.times import to_rfc3339
 from surecount.history.evidence.closing import Copies
+from surecount.history.evidence.once import Interval, Search
 from surecount.history.periods.bounds import Period, zone_of
 from surecount.model.config import Pipeline
 
@@ -60,7 +62,16 @@ def described_copies(copies: CopyBooks) -> Copies:
             counted_twice = told
         else:
             differing.append(told)
-    return Copies(counted_twice, differing, copies.recount_from)
+    search = Search(RETRY_MS, [*starmap(Interval, copies.lost)], [*starmap(Interval, copies.unsearched)])
+    return Copies(
+        counted_twice,
+        differing,
+        copies.recount_from,
+        copies.has_deleted,
+        bool(copies.to_void),
+        copies.beyond_void,
+        search,
+    )
 
 
 def notes_of_copies(copies: CopyBooks) -> list[str]:
@@ -69,7 +80,7 @@ def notes_of_copies(copies: CopyBooks) -> list[str]:
     if not copies.is_complete:
         notes.append("not all copies were compared with the records that count, as Kafka may have deleted some")
     if copies.seen_from is not None:
-        notes.append(f"an event that first counted before about {to_rfc3339(copies.seen_from)} may count again unseen")
+        notes.append(f"the first records of retries were sought back to about {to_rfc3339(copies.seen_from)}")
     return notes
 
 

@@ -34,6 +34,7 @@ from surecount.operate.amend.adjustments import Adjustments
 from surecount.operate.amend.fingerprints import fingerprints
 from surecount.operate.amend.replays import check_no_replay
 from surecount.operate.amend.totals import Cell
+from surecount.operate.amend.void_copies import refused_copies
 from surecount.operate.amend.void_measures import Change
 from surecount.operate.amend.void_outlook import SETTLE, outlook
 from surecount.operate.amend.void_request import MOST_REASON, Request, id_text, origin_text
@@ -228,7 +229,10 @@ class Voiding:
         with Trail(
             pipeline, history=self.history, journal=journal, cut=cut, on_progress=self.on_progress, judge=EngineJudge
         ) as trail:
-            targets = search(pipeline, journal, cut, trail, request or Request(), self.on_note)
+            if request is not None and request.takes_copies:
+                targets = refused_copies(pipeline, self.history, journal, trail)
+            else:
+                targets = search(pipeline, journal, cut, trail, request or Request(), self.on_note)
             windows = Windows(pipeline, self.history, journal, cut, trail, self.on_progress, self.on_note)
             changes = windows.without(targets.records)
             if request is None and not changes:

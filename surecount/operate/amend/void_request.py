@@ -14,6 +14,7 @@ from surecount.answers.explain import records
 from surecount.answers.explain.collecting import Topics
 from surecount.cluster.kafka import topics
 from surecount.errors import SurecountError
+from surecount.history.evidence.once import COPIES
 from surecount.history.journal.entries import EventId, Origin
 from surecount.history.log import KafkaLog
 from surecount.model.config import Pipeline
@@ -41,6 +42,7 @@ class Request:
     With ``accepts_gone``, an id becomes void even if its event cannot be subtracted.
     ``told_late`` are void ids of an earlier generation that this one has to be told, and may have counted.
     ``ends_ids_of`` are earlier generations whose void ids mean nothing in this one.
+    With ``takes_copies``, it is for the records for which ``close`` has last refused, since they repeat an id.
     """
 
     ids: tuple[EventId, ...] = ()
@@ -51,6 +53,7 @@ class Request:
     accepts_gone: bool = False
     told_late: tuple[EventId, ...] = ()
     ends_ids_of: tuple[int, ...] = ()
+    takes_copies: bool = False
 
 
 def request(
@@ -63,16 +66,20 @@ def request(
 ) -> Request:
     """Check what a user has given. Kafka is asked only for a position of a copy. Raises SurecountError."""
     ids, origins = list(ids), list(origins)
-    if not (ids or origins):
+    if COPIES in accept and (ids or origins):
+        raise SurecountError(
+            f"--accept {COPIES} takes no events", "it voids the copies that `surecount close` has found"
+        )
+    if not (ids or origins or COPIES in accept):
         raise SurecountError("no event is named", "give --id, --ids-from or --origin; or --settle alone")
     if len(ids) + len(origins) > MOST:
         what = f"{plural(len(ids) + len(origins), 'ids')} and origins are too many for one void"
         raise SurecountError(what, f"give up to {MOST:,} at a time; for more, add a filter and run `surecount recount`")
     if not reason.strip() or len(reason) > MOST_REASON or not _is_unicode(reason):
         raise SurecountError(f"a void needs a reason of up to {MOST_REASON} characters", "give --reason TEXT")
-    if unknown := [code for code in accept if code not in (NOT_FOUND, RECORDS_GONE)]:
+    if unknown := [code for code in accept if code not in (NOT_FOUND, RECORDS_GONE, COPIES)]:
         raise SurecountError(
-            f"--accept {unknown[0]}: void has no such refusal", f"it has only {NOT_FOUND} and {RECORDS_GONE}"
+            f"--accept {unknown[0]}: void has no such refusal", f"it has only {NOT_FOUND}, {RECORDS_GONE} and {COPIES}"
         )
     fields = pipeline.source.id_fields
     if ids and not fields:
@@ -87,6 +94,7 @@ def request(
         NOT_FOUND in accept,
         between,
         RECORDS_GONE in accept,
+        takes_copies=COPIES in accept,
     )
 
 
@@ -170,11 +178,11 @@ def _origin(pipeline: Pipeline, text: str) -> Origin:
         what = f"--origin {text}: the pathways {' and '.join(pathways)} have a topic {topic}"
         raise SurecountError(what, f"put the pathway in front: {pathways[0]}/{text}")
     if topic in (pipeline.topics.duplicates, *pipeline.copies, *(pipeline.replayed_topics * pipeline.is_inline)):
-        return _of_copy(pipeline, topic, partition, offset)
+        return origin_of_copy(pipeline, topic, partition, offset)
     raise SurecountError(f"--origin {text}: {pipeline.name} does not read {topic}", "`surecount explain` shows origins")
 
 
-def _of_copy(pipeline: Pipeline, topic: str, partition: int, offset: int) -> Origin:
+def origin_of_copy(pipeline: Pipeline, topic: str, partition: int, offset: int) -> Origin:
     """The origin of a clean record, a duplicate, a relay's copy or a replayed record."""
     begin, end = topics.offsets(pipeline.kafka, [topic]).get((topic, partition), (0, 0))
     ranges = {(topic, partition): (offset, offset + 1)} if begin <= offset < end else {}
@@ -182,6 +190,6 @@ def _of_copy(pipeline: Pipeline, topic: str, partition: int, offset: int) -> Ori
         if (origin := Topics(pipeline).origin_of(message))[1:] != (topic, partition, offset):
             # A replay of the aggregate job's reject names its first position in the clean topic.
             is_returned = origin[1:3] == (topic, partition) and origin.offset < offset
-            return _of_copy(pipeline, *origin[1:]) if is_returned else origin
+            return origin_of_copy(pipeline, *origin[1:]) if is_returned else origin
     what = f"{topic} has no record with an origin at offset {offset} of partition {partition}"
     raise SurecountError(what, "`surecount explain` shows origins", exit_code=1)

@@ -86,6 +86,7 @@ def test_of_commands_at_the_same_moment_one_adds_its_run(s3: S3Server) -> None:
 
 def test_a_search_finds_ids_in_sealed_volumes(s3: S3Server, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(volumes, "OFFSETS", 10)
+    monkeypatch.setattr(upkeep, "RETRY_MS", 0)
     folder = Folder(s3.uri("volumes"))
     writer = stores.opened(folder)
     for offset in range(0, 50, 2):

@@ -18,7 +18,7 @@ from tests.simulation.histories.faults import Fault
 from tests.simulation.histories.model import FIGURES
 from tests.simulation.histories.producer import CUSTOMERS
 from tests.simulation.histories.rows import Row, figure_of, has_marks, unmarked_rows, wrong_rows
-from tests.simulation.histories.rules import iso, ms_of
+from tests.simulation.histories.rules import DAY, iso, ms_of
 from tests.support.pipelines import read_committed
 from tests.support.published import differences, published
 
@@ -155,6 +155,8 @@ class Questions:
             return self._deletions.is_doubted(OUTPUTS, begin)
         if "Kafka has deleted input" in unproven:
             return self._deletions.has_lost(INPUT, begin) and not self._desk.plan.is_followed
+        if "may count again unseen" in unproven:
+            return self._deletions.has_lost(INPUT, begin - 32 * DAY) and not self._desk.plan.is_followed
         if "Kafka may have deleted outputs" in unproven:
             return self._deletions.has_lost(OUTPUTS, begin) and not self._desk.plan.is_followed
         return "unsettled" in accepted or self._deletions.is_doubted(EVIDENCE, begin)  # an entry of the journal

@@ -215,7 +215,8 @@ def test_a_killed_sort_leaves_no_copy_and_its_files_are_removed(tmp_path):
     assert not [*tmp_path.glob("sorted-ids/*")]
 
 
-def test_copies_go_with_their_files(tmp_path):
+def test_copies_go_with_their_files(tmp_path, monkeypatch):
+    monkeypatch.setattr(upkeep, "RETRY_MS", 0)
     meter = Meter(tmp_path, files_an_hour=2)
     meter.judge()
     upkeep.remove_useless(meter.store, {RAW: 4 * FILE})

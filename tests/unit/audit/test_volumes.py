@@ -31,6 +31,12 @@ def small_volumes(monkeypatch):
     monkeypatch.setattr(volumes, "OFFSETS", 10)
 
 
+@pytest.fixture(autouse=True)
+def no_search_for_retries(monkeypatch):
+    """These stores have the ids of a few days. A search for retries would keep all of them."""
+    monkeypatch.setattr(upkeep, "RETRY_MS", 0)
+
+
 @pytest.fixture
 def folder(tmp_path):
     return Folder(tmp_path.as_uri())
@@ -214,6 +220,15 @@ def test_sealed_files_expire_one_by_one_and_leave_no_subfolder(folder, tmp_path)
     assert opened(folder).manifest.expired == {RAW: 34}
     assert sorted(path.name for path in tmp_path.iterdir() if path.is_dir()) == [*"34567"]
     assert len([*tmp_path.rglob("*.zip")]) == 18
+
+
+def test_ids_outlive_their_records_by_the_reach_of_the_search_for_retries(folder, monkeypatch):
+    monkeypatch.setattr(upkeep, "RETRY_MS", 10 * HOUR)
+    store = filled(folder, 40)
+    for _ in range(2):
+        store.refresh()
+        upkeep.tidy(store, {RAW: 18})
+    assert opened(folder).manifest.expired == {RAW: 8}
 
 
 def test_a_writer_with_an_old_view_does_not_forget_what_has_expired(folder):

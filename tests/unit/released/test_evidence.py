@@ -22,6 +22,7 @@ from surecount.cluster.flink.storage import Folder
 from surecount.history.evidence.input import compaction, noted
 from surecount.history.evidence.input.landmarks import Landmarks
 from surecount.history.stores import SUBTOTALS
+from surecount.history.versions import ConfigVersion
 from surecount.model import loaded_code
 from tests.released.checkout import RELEASES
 from tests.simulation.pipelines import Simulated
@@ -164,17 +165,19 @@ def test_the_journal_and_the_ledger_know_the_code_of_a_transform(inherit: Inheri
     assert period["totals"]["monthly"]["sum"] == {"amount": 6}
 
 
-def test_the_raw_ids_behind_an_ingest_job_are_read_from_their_file(
+def test_raw_ids_without_event_times_are_read_from_kafka_again(
     inherit: Inherit, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     owner = inherit("transformed", INGEST)
-    pipeline = owner.run.pipeline
+    monkeypatch.syspath_prepend(owner.world.folder)
+    pipeline, folder = owner.run.pipeline, store_of(owner) / "raw-ids"
     loaded_code.take_up(owner.world.folder, pipeline.source)  # the file's name has a digest of the transform
-    monkeypatch.setattr(RawIds, "_read_kafka", lambda *_: pytest.fail("the ids are read from Kafka again"))
+    released = {*folder.iterdir()}
     ranges = {("shop.in", 0): (0, 3)}
-    raw_ids = RawIds(pipeline, [], ranges, Folder(store_of(owner).as_uri()), may_store=False)
-    [block] = raw_ids.blocks(ranges)
-    assert block.ids.tolist() == id_digests(["e0", "e1", "e2"])["id"].tolist()
+    versions = [ConfigVersion(pipeline, is_recorded=False)]
+    [block] = RawIds(pipeline, versions, ranges, Folder(store_of(owner).as_uri()), may_store=True).blocks(ranges)
+    assert block.rows["id"].tolist() == id_digests(["e0", "e1", "e2"])["id"].tolist()
+    assert released and released.isdisjoint(folder.iterdir())
 
 
 @pytest.mark.parametrize("inherit", [RELEASES[4]], ids=str, indirect=True)

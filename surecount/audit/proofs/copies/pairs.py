@@ -87,7 +87,7 @@ class SharedIds:
         return np.array(counts.any(axis=0))
 
     def counted_twice(self, horizon_ms: int, remember_ms: int) -> Pairs:
-        """One pair for each id that counts twice in question. Its row is the record that was sent later.
+        """A pair for each further record of an id that counts in question. Its row is the one that was sent later.
 
         Two records on both sides of a period's bound concern the period of that one. Beyond the horizon, they also
         concern the later period: the earlier one may be closed, and bill a late record as an adjustment.
@@ -107,7 +107,10 @@ class SharedIds:
         is_concerned = is_asked[pairs.rows] | (is_asked[after] & (gaps > horizon_ms))
         is_within = is_asked[before] & is_asked[after]
         is_same_id = self._ids[before] == self._ids[after]
-        pairs = pairs.only(is_same_id & (is_within | (is_concerned & is_one_event)))
+        return pairs.only(is_same_id & (is_within | (is_concerned & is_one_event)))
+
+    def first_of_each_id(self, pairs: Pairs) -> Pairs:
+        """One of some pairs for each of their ids."""
         firsts = np.unique(self._ids[pairs.rows], return_index=True)[1]
         return Pairs(pairs.rows[firsts], pairs.counting[firsts])
 

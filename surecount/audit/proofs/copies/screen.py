@@ -42,14 +42,19 @@ class CopyScreen:
     """Feeds a ``check``. Its methods raise SurecountError."""
 
     def __init__(
-        self, question: CopyQuestion, pipeline: Pipeline, versions: Sequence[ConfigVersion], journal: Journal
+        self,
+        question: CopyQuestion,
+        pipeline: Pipeline,
+        versions: Sequence[ConfigVersion],
+        journal: Journal,
+        numbers: PathwayPartitions,
     ) -> None:
         self._question = question
         self._pipeline = pipeline
         self._versions = versions
         self._by_block = Spill("block")
         self._by_id = Spill("id")
-        self.check = CopyCheck(question, pipeline, versions, journal, self._by_id)
+        self.check = CopyCheck(question, pipeline, versions, journal, self._by_id, numbers)
 
     def close(self) -> None:
         """Delete the temporary files."""
@@ -113,7 +118,6 @@ class CopyScreen:
                     self._read(suspects[np.argsort(suspects["origin"])], numbers, log)
                 if (deleted := part.get("deleted")) is not None:
                     self.check.take_deleted(deleted, numbers)
-                    self._by_id.add("events", deleted)
         for part in self._by_id.parts():
             self.check.compare(part, part.get("events"), void)
 
@@ -127,14 +131,14 @@ class CopyScreen:
             own = suspects[indexes == index]
             first = index << OFFSET_BITS
             offsets = (own["origin"] - np.uint64(first)).astype(np.int64)
-            for run in _records(log, numbers.partition(first), offsets):
+            for run in read_offsets(log, numbers.partition(first), offsets):
                 for version, part in ConfigVersions(self._versions).split(run):
                     rows = own[offsets.searchsorted(offsets_of(part))]
                     self.check.take_known(version, [part], rows)
                     self._by_id.add("events", rows)
 
 
-def _records(log: KafkaLog, partition: TopicPartition, offsets: Ints) -> Iterator[Run]:
+def read_offsets(log: KafkaLog, partition: TopicPartition, offsets: Ints) -> Iterator[Run]:
     """The records at some ascending offsets."""
     for near in np.split(offsets, np.flatnonzero(np.diff(offsets) > _NEAR) + 1):
         for run in log.read({partition: (int(near[0]), int(near[-1]) + 1)}):

@@ -85,7 +85,7 @@ class ListProof:
         # It is read after the cut, so it has the entry of each marker before the cut.
         journal, id_fields = read_journal(pipeline, if_allowed=True), (source.id_fields for source in self._sources)
         self._markers = Markers(journal, pipeline.topics.replay, id_fields, partial(self._by_id.add, "marked"))
-        self._copies = CopyScreen(copies, pipeline, versions, journal) if copies else None
+        self._copies = CopyScreen(copies, pipeline, versions, journal, self._numbers) if copies else None
         self._before = EarlierRecords(copies, pipeline, versions, cut) if copies else None
         self._likeness = Likeness.of(pipeline, versions)
         self.screened: Screened | None = None
@@ -228,7 +228,7 @@ class ListProof:
             )
         copies = None
         if self._copies is not None and self._before is not None:
-            copies = self._before.told(self._copies.check.books(cut, books.total, timeout_s))
+            copies = self._before.books(self._copies.check, judge.void, books.total, timeout_s)
         differences = self._differences
         return Report(pipeline.name, (), differences.named, differences.count, {}, (*notes,), 0.0, books, copies=copies)
 
