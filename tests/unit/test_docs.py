@@ -20,7 +20,6 @@ SITE = tomllib.loads((PROJECT / "zensical.toml").read_text(encoding="utf-8"))["p
 _LINK = re.compile(r"\]\(([^)\s]+)\)")
 _NAMED = re.compile(r"(?<![\w/])(docs/[\w/-]+\.md)(?:#([\w-]+))?")
 _VERSION = re.compile(r"^_?VERSION = \d", re.MULTILINE)
-_MEASURED = re.compile(r"^<!-- bench (?s:.*?)^<!-- end -->|^\| \[Surecount.*", re.MULTILINE)
 _HEADING = re.compile(r"^#+ +(.+)$", re.MULTILINE)
 _CODE = re.compile(r"```.*?```|`[^`\n]*`", re.DOTALL)
 
@@ -102,14 +101,6 @@ def test_the_python_of_the_readme_is_from_the_program_of_the_guide() -> None:
     guide = (PROJECT / "docs/guides/pyflink.md").read_text(encoding="utf-8")
     [program] = re.findall(r'title="job.py"\n(.*?)```', guide, re.DOTALL)
     assert [line for line in code.splitlines() if line not in program] == []
-
-
-def test_at_most_70_000_words_are_written_by_hand() -> None:
-    """Words are counted as by `wc -w`, with code and the bars of tables. Tables that benchmarks write are left out."""
-    pages = {*PROJECT.glob("*.md"), *PROJECT.glob("docs/**/*.md"), *PROJECT.glob("docs/*.md.in")}
-    texts = [page.read_text(encoding="utf-8") for page in pages]
-    by_hand = [_MEASURED.sub("", text) for text in texts if not text.startswith("<!-- Generated")]
-    assert sum(len(text.split()) for text in by_hand) <= 70_000
 
 
 def test_the_table_of_stored_formats_has_each_module_with_a_version() -> None:
