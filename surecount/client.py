@@ -102,6 +102,7 @@ class Client:
         reason: str | None = None,
         parallelism: int | None = None,
         dry_run: bool = False,
+        accept: Collection[str] = (),
     ) -> Deployed:
         """Make the jobs and the numbers follow the pipeline. It does not ask.
 
@@ -113,7 +114,7 @@ class Client:
         from surecount.operate.lifecycle.clusters import find_cluster
 
         _check_parallelism(parallelism)
-        options = DeployOptions(reason, _optional_text(since), parallelism, dry_run)
+        options = DeployOptions(reason, _optional_text(since), parallelism, dry_run, accept)
         flink, environment = find_cluster(self._directory, self._flink)
         return deploy(self._pipeline, self._file, flink, environment, options, DeployObserver(self._on_note))
 
@@ -434,6 +435,7 @@ class Client:
         dry_run: bool = False,
         parallelism: int = 1,
         trust_timestamps: bool = False,
+        accept: Collection[str] = (),
         timeout_s: float = 120.0,
     ) -> Recounted:
         """Count the windows from ``since`` to ``until`` again, and write the differences as adjustments.
@@ -448,7 +450,16 @@ class Client:
         names = [aggregate] if isinstance(aggregate, str) else aggregate or ()
         bounds = _text(since), _text(until)
         options = Options(
-            *bounds, reason, names, zone, dry_run, trust_timestamps, parallelism, timeout_s, lists_all=True
+            *bounds,
+            reason,
+            names,
+            zone,
+            dry_run,
+            trust_timestamps,
+            parallelism,
+            timeout_s,
+            lists_all=True,
+            accept=accept,
         )
         flink, environment = find_cluster(self._directory, self._flink)
         return recount(self._pipeline, self._file, flink, environment, options, Observer(self._on_note))

@@ -14,13 +14,16 @@ from surecount.cli.clocks import Clocks
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, print_json
 from surecount.cli.notes import print_wrapped_note
 from surecount.cli.rebuild import RebuildTerminal, outcome_lines
-from surecount.cli.recount import RecountTerminal
+from surecount.cli.recount import RecountTerminal, signed
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY
 from surecount.errors import SurecountError
 from surecount.feed.rejects.replay import Summary
 from surecount.history.evidence.rules import AGGREGATE
+from surecount.model.spec import MAX_EVENT_TIME_MS
+from surecount.operate.amend.recount_plan import Plan
 from surecount.operate.deploy import run
 from surecount.operate.deploy.jobs import Action, JobStep
+from surecount.operate.deploy.numbers import REJECTS
 from surecount.operate.deploy.observer import DeployObserver
 from surecount.operate.deploy.plan import Deployed, DeployPlan
 from surecount.operate.lifecycle import opening
@@ -37,6 +40,10 @@ def deploy(
     parallelism: Annotated[
         int | None, typer.Option(min=1, help="Set the parallelism; default: that of the last run.")
     ] = None,
+    accept: Annotated[
+        list[str] | None,
+        typer.Option(metavar="CODE", help="Override a refusal, such as takes_out or revives. Repeatable."),
+    ] = None,
     yes: Annotated[bool, typer.Option("--yes", "-y", help="Do not ask for confirmation.")] = False,
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Only print the plan, and how numbers move.")] = False,
     as_json: AsJson = False,
@@ -46,12 +53,12 @@ def deploy(
     """Make the jobs and the numbers follow the pipeline file.
 
     It submits, starts, upgrades or rebuilds. Then it replays the rejects that the new rules accept, and recounts the
-    time that is not billed yet. The plan is shown first.
+    time that is not billed yet. It counts first, and shows what moves: if it refuses, nothing has changed.
 
     If the command is killed, run it again: it continues. If nothing has changed, it does nothing.
     """
     loaded = opening.load(pipeline, directory, flink)
-    options = run.DeployOptions(reason, since, parallelism, dry_run)
+    options = run.DeployOptions(reason, since, parallelism, dry_run, accept or ())
     options.check(loaded)
     asks = not (yes or dry_run)
     if asks and (as_json or not sys.stdin.isatty()):
@@ -64,6 +71,13 @@ def deploy(
         print_json(done.to_dict())
     else:
         terminal.print(_outcome(done))
+
+
+class _Counting(RecountTerminal):
+    """Shows only what moves. The deploy's own plan names the windows."""
+
+    def planned(self, plan: Plan) -> None:  # noqa: ARG002
+        self.end_step()
 
 
 class _Terminal(DeployObserver):
@@ -98,8 +112,8 @@ class _Terminal(DeployObserver):
             yield status.update
 
     @contextmanager
-    def recounting(self) -> Iterator[RecountTerminal]:
-        terminal = RecountTerminal(self._clocks, is_quiet=self._is_quiet, asks=False)
+    def recounting(self, *, is_rehearsal: bool) -> Iterator[RecountTerminal]:
+        terminal = _Counting(self._clocks, is_quiet=self._is_quiet or not is_rehearsal, asks=False)
         try:
             yield terminal
         finally:
@@ -129,12 +143,18 @@ def _plan(plan: DeployPlan, clocks: Clocks) -> Iterator[str]:
         yield f"  stop {name}, which a rebuild has replaced"
     for step in plan.job_steps:
         yield f"  {_job_step(step)}"
-    for reason, number in plan.rejects.items():
+    for reason, number in plan.rejects.reasons.items():
         yield f"  replay {plural(number, 'rejects')} ({reason}) that the new rules accept"
+    yield from (f"    {name}: up to {signed(total)}" for name, total in plan.rejects.totals.items())
     for span, parts in plan.restatements:
-        why = "it is new" if parts == (AGGREGATE,) else f"other rules have counted it ({', '.join(parts)})"
-        since = clocks.at(span.begin, span.aggregate) if span.begin > 0 else "its first window"
+        of_rules = [part for part in parts if part != REJECTS]
+        why = "it is new" if of_rules == [AGGREGATE] else f"other rules have counted it ({', '.join(of_rules)})"
+        why = why if of_rules else "only a recount can take some rejects in"
+        since = clocks.at(span.begin, span.aggregate) if span.begin > plan.before_all_ms else "its first window"
         yield f"  restate {span.aggregate} from {since}: {why}"
+    for name, _, end in plan.left:
+        until = f"before {clocks.at(end, name)}" if end < MAX_EVENT_TIME_MS else "so far"
+        yield f"  leave {name} {until} as it was counted, because of a --from"
 
 
 def _job_step(step: JobStep) -> str:
@@ -154,7 +174,7 @@ def _outcome(done: Deployed) -> Iterator[str]:
     if done.rebuilt is not None:
         yield from outcome_lines(done.rebuilt)
     for recounted in done.recounts:
-        if recounted.id:
+        if recounted.adjustments:
             yield f"{recounted.id}: wrote {plural(recounted.adjustments, 'adjustments')}"
     if done.changed:
         yield "deployed"

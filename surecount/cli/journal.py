@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Iterator
+from dataclasses import asdict
 from typing import Annotated
 
 import typer
@@ -14,7 +15,17 @@ from surecount._util.wording import amount, plural
 from surecount.cli.backup import folder_at
 from surecount.cli.clocks import IN_UTC, Clocks
 from surecount.cli.console import AsJson, PipelineFile, err, out, print_json
-from surecount.history.journal.entries import Close, Dismiss, Entry, OfRejects, Rebuild, Recount, Void, to_dict
+from surecount.history.journal.entries import (
+    Close,
+    Dismiss,
+    Entry,
+    MoveCounts,
+    OfRejects,
+    Rebuild,
+    Recount,
+    Void,
+    to_dict,
+)
 from surecount.history.journal.log import Journal
 from surecount.history.journal.reading import read_journal
 from surecount.history.periods.bounds import shown
@@ -79,7 +90,7 @@ def _described(entry: Entry, clocks: Clocks) -> Iterator[str]:
         return
     if isinstance(entry, OfRejects):
         yield f"note: {entry.note}"
-        done = "dismissed" if entry.kind == "dismiss" else "kept from replays"
+        done = {"dismiss": "dismissed", "withhold": "kept from replays", "replay": "replayed"}[entry.kind]
         yield from (f"{done}: {plural(count, 'rejects')}, {reason}" for reason, count in entry.counts.items())
         if isinstance(entry, Dismiss):
             yield from (f"{done}: the deleted rejects of {period}" for period in entry.deleted_of)
@@ -90,6 +101,9 @@ def _described(entry: Entry, clocks: Clocks) -> Iterator[str]:
         return
     if isinstance(entry, Recount):
         yield from (f"recounted {clocks.named(span)}" for span in entry.spans)
+        moved = {name: number for name, number in asdict(entry.moves or MoveCounts()).items() if name != "taken_in"}
+        yield from (f"{plural(number, 'records')} {name}" for name, number in moved.items() if number)
+        yield from [f"accepted: {', '.join(entry.consent)}"] if entry.consent else []
     else:
         yield from _voided(entry, clocks)
     counts = ", ".join(f"{name} {count:+,}" for name, count in entry.counts.items())

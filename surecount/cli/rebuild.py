@@ -20,6 +20,8 @@ from surecount.errors import SurecountError
 from surecount.history.journal.entries import Kept, Restated
 from surecount.history.periods.rows import numbers_of
 from surecount.model import config
+from surecount.operate.amend.moves import consent
+from surecount.operate.amend.moves.summary import Moves
 from surecount.operate.doctor.formatting import first_few, rough_duration
 from surecount.operate.lifecycle import opening
 from surecount.operate.lifecycle.clusters import find_cluster
@@ -43,7 +45,7 @@ def rebuild(
     ] = None,
     accept: Annotated[
         list[str] | None,
-        typer.Option(metavar="CODE", help="Rebuild despite a refusal: records_gone, not_found, unexplained."),
+        typer.Option(metavar="CODE", help="Override a refusal, such as records_gone or takes_out. Repeatable."),
     ] = None,
     timeout: Annotated[str, typer.Option(help="Wait this long for a checkpoint; the backlog has no limit.")] = "2 min",
     as_json: AsJson = False,
@@ -81,6 +83,7 @@ def rebuild(
             out.print(line, soft_wrap=True)
     if dry_run and done.plan is not None:
         done.plan.check(options.accept)
+        consent.check(done.needs_consent, options.accept)
 
 
 class RebuildTerminal(Observer):
@@ -117,6 +120,9 @@ class RebuildTerminal(Observer):
 
     def planned(self, plan: Plan) -> None:
         self._print(_plan(plan, self._clocks))
+
+    def moved(self, moves: Moves) -> None:
+        self._print(moves.lines(self._clocks.zone()))
 
     def compared(self, found: Rebuilt) -> None:
         self.found = found

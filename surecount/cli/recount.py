@@ -58,6 +58,10 @@ def recount(
     trust_timestamps: Annotated[
         bool, typer.Option("--trust-timestamps", help="Take deleted records to be older than the first that remain.")
     ] = False,
+    accept: Annotated[
+        list[str] | None,
+        typer.Option(metavar="CODE", help="Let records move: takes_out or revives. Repeatable."),
+    ] = None,
     timeout: Annotated[str, typer.Option(help="Wait this long for the running jobs to catch up.")] = "2 min",
     yes: Annotated[bool, typer.Option("--yes", "-y", help="Do not ask for confirmation.")] = False,
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Count and compare, but write nothing.")] = False,
@@ -84,6 +88,7 @@ def recount(
         parallelism,
         timeout_s,
         lists_all=as_json,
+        accept=accept or (),
     )
     recounting.check_options(loaded, options)
     if as_json and not (yes or dry_run):
@@ -161,24 +166,28 @@ def _print_differences(found: Recounted, clocks: Clocks) -> None:
         others = f", {plural(tally.duplicates, 'duplicates')}" if tally.duplicates else ""
         others += "".join(f", {number:,} {name}" for name, number in accounts.items() if number)
         out.print(f"{plural(tally.records, 'records')}: {tally.counted:,} accepted{others}", soft_wrap=True)
+    for line in found.moves.lines(clocks.zone()):
+        out.print(line, soft_wrap=True)
     for name, changes in found.comparison.aggregates.items():
-        number = changes.adjustments
-        summary = f"; {', '.join(_signed(changes.change))}" if number else ""
-        out.print(f"{name}: {plural(number, 'rows differ', of=changes.compared)}{summary}", soft_wrap=True)
+        number = changes.moved
+        summary = plural(number, "rows differ", of=changes.compared) + (f"; {signed(changes.change)}" if number else "")
+        marks = changes.adjustments - number
+        only_marks = f"; {plural(marks, 'rows')} with another mark" if marks else ""
+        out.print(f"{name}: {summary}{only_marks}", soft_wrap=True)
         if number:
             rows = table("start", "key", "change")
             rows.columns[0].no_wrap = True
-            for row in changes.first[:_ROWS]:
+            for row in [row for row in changes.first if row.has_moved][:_ROWS]:
                 rows.add_row(clocks.at(row.cell.start, name), row.cell.key.decode(), ", ".join(_changes(row)))
             out.print(Trimmed(rows))
         if number > _ROWS:
             out.print(f"and {number - _ROWS:,} more")
 
 
-def _signed(change: Total) -> Iterator[str]:
-    yield f"count {change.count:+,}"
-    for name, value in change.differences()["sum"].items():
-        yield f"{name} {amount(value, signed=True)}"
+def signed(change: Total) -> str:
+    """How far the count and each sum move."""
+    sums = [f"{name} {amount(value, signed=True)}" for name, value in change.differences()["sum"].items()]
+    return ", ".join([f"count {change.count:+,}", *sums])
 
 
 def _changes(row: Difference) -> Iterator[str]:

@@ -34,6 +34,7 @@ from surecount.engine.windowing.aggregate_changes import AggregateChanges
 from surecount.errors import SurecountError
 from surecount.model import config
 from surecount.model.spec import SourceTopic
+from surecount.model.widening import widened
 from surecount.udfs import bucket_state
 from surecount.udfs.decode import Decode, DecodeAndCombine
 from surecount.udfs.rows import DECODED, MERGED
@@ -207,8 +208,8 @@ def aggregate(
     spec = settings.aggregate_spec()
     spec = replace(spec, max_result_bytes=largest_record(settings, topics.results, topics.corrections))
     changes = AggregateChanges.between([earlier.aggregate_spec() for earlier in part.arguments.earlier], spec)
-    if part.arguments.earlier:
-        was = part.arguments.earlier[-1].spec()
+    if part.arguments.earlier and not part.arguments.is_deployed:
+        was = widened(part.arguments.earlier[-1].spec(), settings.spec())
         changes = changes.with_other_rules(was, settings.spec(), has_other_code=part.arguments.has_other_code)
     java, bundle = get_gateway().jvm.surecount, bundles(settings)
 

@@ -295,6 +295,8 @@ def parse_arguments(words: Sequence[str], description: str | None = None) -> arg
     parser.set_defaults(accepted=json.loads(os.environ.get("SURECOUNT_ACCEPTED", "[]")))
     # Whether the user's code differs from that of the run whose snapshot the job restores.
     parser.set_defaults(has_other_code=json.loads(os.environ.get("SURECOUNT_OTHER_CODE", "false")))
+    # Whether a deploy starts the job. It restates the open windows, or leaves them on purpose.
+    parser.set_defaults(is_deployed=json.loads(os.environ.get("SURECOUNT_DEPLOYED", "false")))
     void_ids = os.environ.get("SURECOUNT_VOID_IDS")
     parser.set_defaults(void_ids=json.loads(Path(void_ids).read_bytes()) if void_ids else [])
     return parser.parse_args(words)

@@ -7,7 +7,6 @@ topic or partition excluded its record. No count and no sum differs: today such 
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import Self
 
 from surecount.model.config import Pipeline
 from surecount.model.config.once import once
@@ -18,7 +17,7 @@ class ParsingFirst(Pipeline):
     """A configuration as those releases have read it."""
 
     @classmethod
-    def of(cls, stored: Pipeline) -> Self:
+    def of(cls, stored: Pipeline) -> ParsingFirst:
         """Convert the configuration of a run."""
         earlier = cls.model_construct(stored.model_fields_set, **dict(stored))
         earlier.__pydantic_private__ = dict(stored.__pydantic_private__ or {})  # found and retired topics

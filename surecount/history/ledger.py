@@ -50,7 +50,13 @@ def history(pipeline: Pipeline, flink: Flink) -> History:
         if runs
     }
     if "aggregate" in found:
-        found["aggregate"] = replace(found["aggregate"], store=store_of(pipeline, folders.savepoints))
+        ledger = ledgers[pipeline.aggregate_job]
+        found["aggregate"] = replace(
+            found["aggregate"],
+            store=store_of(pipeline, folders.savepoints),
+            deployed_ms=ledger.deployed_ms(),
+            restated_from=ledger.restated_from(),
+        )
     return found
 
 

@@ -14,10 +14,20 @@ from surecount.model.config import Kafka, Pipeline
 from surecount.model.config.retired import retired, with_topics
 
 
-def with_retired(pipeline: Pipeline, flink: Flink, on_note: Callable[[str], object] = lambda _: None) -> Pipeline:
-    """Add the retired topics that Kafka still has. A note names later records in them. Raises SurecountError."""
+def with_retired(
+    pipeline: Pipeline,
+    flink: Flink,
+    on_note: Callable[[str], object] = lambda _: None,
+    *,
+    precedes_upgrade: bool = False,
+) -> Pipeline:
+    """Add the retired topics that Kafka still has. A note names later records in them. Raises SurecountError.
+
+    With ``precedes_upgrade``, also those that an upgrade to ``pipeline`` will retire.
+    """
     runs = lineage(begun(Ledger(Folders.of(flink).savepoints, pipeline.reading_job.name).runs()))
-    if len(runs) < 2 or not (known := retired([run.pipeline() for run in runs], runs[-1].pipeline())):
+    versions = [run.pipeline() for run in runs] + ([pipeline] if precedes_upgrade else [])
+    if len(versions) < 2 or not (known := retired(versions, versions[-1])):
         return pipeline
     existing = topics.existing(pipeline.kafka, known)
     ends = {(topic, partition): offset for topic, partition, offset in runs[-1].offsets if topic in existing}

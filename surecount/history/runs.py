@@ -133,7 +133,7 @@ def reads_other_topics(pipeline: Pipeline, job: Job, was: Pipeline) -> bool:
 
 def _topics(pipeline: Pipeline, job: Job) -> tuple[object, ...]:
     own = pipeline.ingest_job if job.kind == "ingest" else pipeline.aggregate_job
-    listed = {topic for topic in own.inputs if not matches(own.pattern, topic)}
+    listed = {topic for topic in own.inputs if not matches(own.pattern, topic)} - {*own.retired}
     return listed, own.pattern, {*own.outputs} - _outside_the_books(pipeline)
 
 

@@ -103,6 +103,7 @@ class Past:
     - ``store``: where the audit keeps its subtotals, for the aggregate job
     - ``runs``: its lineage, and ``savepoints``: the folder that has the ledger
     - ``failure``: why its newest run has ended as FAILED, while Flink remembers that
+    - ``deployed_ms``, ``restated_from``: when the last deploy has ended, and the last ``--from``, for the aggregate job
     """
 
     versions: Sequence[ConfigVersion] = ()
@@ -115,6 +116,8 @@ class Past:
     runs: Sequence[run_ledger.Run] = field(default=(), compare=False, repr=False)
     savepoints: Folder | None = field(default=None, compare=False)
     failure: Failure | None = field(default=None, compare=False)
+    deployed_ms: int | None = field(default=None, compare=False)
+    restated_from: run_ledger.RestatedFrom | None = field(default=None, compare=False)
 
 
 NO_PAST = Past()

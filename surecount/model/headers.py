@@ -35,9 +35,11 @@ WATERMARK_HEADER = "surecount.watermark"
 DIFFERS_HEADER = "surecount.differs"
 """On a duplicate whose value differs from that of its event's clean record: ``true``."""
 VOID_HEADER, ENTRY_HEADER = "surecount.void", "surecount.entry"
-"""On a marker in the replay topic: a void event id, and the journal entry that has voided it."""
+"""On a marker in the replay topic: a void event id, and the journal entry that has voided it. The second is also on
+the rejects that a recount has written."""
 TIME_HEADER = "surecount.time"
-"""On the marker of a recount: the event time, in ms since 1970. The event is not void, but counts without ingest."""
+"""On the marker of a recount: the event time, in ms since 1970. The event is not void, but counts without ingest.
+The rejects of a recount have it, too."""
 GENERATION_HEADER = "surecount.generation"
 """On a marker: the generation of its entry, from 2 on."""
 PUBLISHED_HEADER = "surecount.published"

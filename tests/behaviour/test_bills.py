@@ -101,8 +101,8 @@ def test_a_field_that_one_aggregate_no_longer_needs_is_a_change_for_all(simulate
     meter.command("recount", *JANUARY, "--aggregate", "monthly", "--reason", "optional", "--yes")
     if has_reject:
         refusal = meter.refusal(*CLOSE)
-        assert "daily was counted by other rules" in refusal
-        hint, _of_rejects = [part for part in refusal.split("`") if part.startswith("surecount recount")]
+        assert "1 reject of the period is open" in refusal
+        [hint] = [part for part in refusal.split("`") if part.startswith("surecount recount")]
         meter.command("recount", *hint.split()[3:], "--reason", "as advised", "--yes")
     closed = meter.close()
     assert (amount(closed), amount(closed, "daily"), closed["accepted"]) == (21, 21, [])

@@ -119,7 +119,7 @@ def test_records_on_which_the_earlier_code_has_failed_need_a_recount(simulate):
     biller.deploy("tariff.py", TARIFF)
     biller.skip_to("2025-02-03")
 
-    assert "may have failed on valid records" in biller.refusal(*CLOSE, "--accept", "open_rejects")
+    assert "1 reject of the period is open: 1 transform_failed" in biller.refusal(*CLOSE)
     biller.command("recount", *JANUARY, *REASON)
     assert biller.proven_total() == 80
 
@@ -184,7 +184,7 @@ def test_a_recount_by_rules_that_no_job_has_read_with_is_other_rules(simulate):
     owner.upgrade('["live", "eu"]', '["live"]')
 
     assert "was counted by other rules (source)" in owner.refusal(*CLOSE)
-    owner.command("recount", *JANUARY, *REASON)
+    owner.command("recount", *JANUARY, *REASON, "--accept", "takes_out")
     assert owner.close("--accept", "empty")["totals"]["monthly"]["sum"]["amount"] == 0
 
 

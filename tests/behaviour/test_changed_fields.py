@@ -19,7 +19,7 @@ from tests.support.examples import cases_in_ci, full_suite_only
 
 pytestmark = full_suite_only
 
-RECOUNT = ("recount", *JANUARY, "--reason", "a test", "--yes")
+RECOUNT = ("recount", *JANUARY, "--reason", "a test", "--yes", "--accept", "takes_out")
 CLOSE = ("close", *JANUARY, "--name", "jan")
 ACCOUNTS = ("records_in", "more_events", "results", "filtered", "rejected", "duplicates", "open")
 PIPELINE = """

@@ -116,7 +116,7 @@ def test_a_dry_run_says_how_the_numbers_move_and_changes_nothing(simulate):
     assert (owner.kinds(), [job.id for job in owner.cluster.running]) == before
 
 
-def test_a_new_aggregate_gets_the_open_month_also_without_a_closed_period(simulate):
+def test_a_new_aggregate_gets_this_month_and_the_last_also_without_a_closed_period(simulate):
     owner = Owner(simulate, has_past=False)
     owner.send(1)
     owner.skip_to("2025-02-03")
@@ -124,11 +124,11 @@ def test_a_new_aggregate_gets_the_open_month_also_without_a_closed_period(simula
     owner.skip_to("2025-02-10")
     owner.run.file.write_text(owner.run.file.read_text() + TOTALS)
     [window] = deploy(owner)["plan"]["windows"]
-    assert (window["aggregate"], window["from"]) == ("totals", "2025-02-01T00:00:00Z")
+    assert (window["aggregate"], window["from"]) == ("totals", "2025-01-01T00:00:00Z")
     owner.send(20)
     owner.skip_to("2025-03-03")
     assert_settled(owner)
-    assert amounts(owner, "totals") == [30]
+    assert amounts(owner, "totals") == [1, 30]
 
 
 def test_what_a_killed_deploy_has_left_is_still_due_in_the_next_month(simulate):
@@ -167,7 +167,7 @@ def test_only_rejects_that_the_new_rules_accept_cause_a_replay(simulate, ids):
     assert_settled(owner)
     owner.edit("max = 100", "max = 1000")
     done = deploy(owner)
-    assert (done["plan"]["steps"], [*done["plan"]["rejects"].values()]) == (["upgrade", "replay", "recount"], [1])
+    assert (done["plan"]["steps"], [*done["plan"]["rejects"].values()]) == (["upgrade", "replay"], [1])
     assert owner.ask("rejects count")["open"] == 1
     assert_settled(owner)
     owner.command("rejects dismiss", "--note", "a test event", "--yes")
@@ -184,7 +184,8 @@ def test_from_now_restates_nothing_also_in_later_deploys(simulate):
     assert [window["aggregate"] for window in deploy(owner)["plan"]["windows"]] == ["totals"]
     owner.skip_to("2025-03-03")
     assert (amounts(owner), amounts(owner, "totals")) == ([3, 35], [435])
-    assert "mixed_rules" in owner.refusal("close", *FEBRUARY, "--name", "feb")
+    closed = owner.ask("close", *FEBRUARY, "--name", "feb")
+    assert (closed["accepted"], closed["totals"]["monthly"]["sum"]) == ([], {"amount": 35})
 
 
 def test_an_earlier_from_gives_a_closed_period_adjustments(simulate):

@@ -191,9 +191,9 @@ def test_copies_of_a_relay_and_their_replays_keep_origin_and_time(simulate):
     weights = Weights(pipeline.kafka, versions, (), ms_of("2025-01-02T00:00:00Z"), first)
     assert weights.of_records(inputs.stable()) == weights.of_outputs(outputs.stable()) != 0
 
-    run.command(*RECOUNT)  # it only takes away the mark of a window that two checks have counted
+    run.command(*RECOUNT)
     written = [json.loads(one.value()) for one in run.read(pipeline.topics.corrections)]
-    assert [(one["count"], one["sum"]["amount"]) for one in written if "adjustment" in one] == [(0, 0)]
+    assert [(one["count"], one["sum"]["amount"]) for one in written if "adjustment" in one] == []
     run.command("void", "--origin", "far.in:0:70", "--origin", "far.in:0:71", "--reason", "a test", "--yes")
     taken = {one.origin.offset: one.position for one in read_journal(pipeline).voids[0].taken}
     assert taken == {70: ("shop.pathway.far", 0, 0), 71: ("shop.replay", 0, 0)}

@@ -90,8 +90,8 @@ class Gateway:
         self.run.world.advance(ms_of("2025-02-02T12:00:00Z") - self.run.world.now_ms)
         self.send(0, customer="clock")
 
-    def recount(self, expect: int = 0) -> str:
-        return self.command("recount", *JANUARY, "--reason", "the new rules", "--yes", expect=expect)
+    def recount(self, *options: str, expect: int = 0) -> str:
+        return self.command("recount", *JANUARY, "--reason", "the new rules", "--yes", *options, expect=expect)
 
     def rows(self, *options: str, aggregate: str = "monthly") -> list[dict[str, Any]]:
         self.command("view", "--once")
@@ -215,7 +215,7 @@ def test_events_that_a_recount_takes_in_count_once(simulate, mode):
     meter.send(10, id="trial", env="trial")
     meter.send(1, id="trial", env="trial")
     meter.change_file('one_of = ["live"]', 'one_of = ["trial"]')
-    meter.recount()
+    meter.recount("--accept", "takes_out")
     assert meter.cents("--open") == {"ada": (1, 20)}
     meter.send(10, id="trial", env="trial")
     assert meter.cents("--open") == {"ada": (1, 20)}
@@ -248,7 +248,7 @@ def test_close_does_not_apply_a_later_price_unasked(simulate):
     meter.recount()
     meter.change_price(4)
     meter.end_month()
-    assert "they are not settled" in meter.command("close", *JANUARY, "--name", "jan", expect=1)
+    assert "was counted by other code" in meter.command("close", *JANUARY, "--name", "jan", expect=1)
     assert meter.cents() == {"ada": (1, 300)}
 
 

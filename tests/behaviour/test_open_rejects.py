@@ -116,7 +116,8 @@ def test_a_reject_belongs_to_its_event_time_or_else_to_its_kafka_timestamp(simul
     meter = Meter(simulate)
     meter.send(1, at="2025-03-05")
     meter.send(2, ts="noon", customer="bob")
-    assert states(meter, *JANUARY) == [(2, "open")]
+    assert states(meter, *JANUARY) == [(1, "open"), (2, "open")]  # the first may be of January, too
+    assert states(meter, "--from", "2025-02-01", "--to", "2025-03-01") == []
     assert states(meter, "--from", "2025-03-01") == [(1, "open")]
     assert meter.ask("rejects count", "--by", "customer")["rejects"] == [
         {"reason": "event_time_ahead", "value": "ada", "count": 1},

@@ -45,7 +45,7 @@ def test_a_new_key_shows_how_the_open_month_falls(simulate, has_totals):
     owner.world.advance(30_000)
     assert owner.cluster.settle()
     owner.edit(MONTHLY, '"monthly"\nkey = ["customer", "model"]')
-    done = owner.rebuild()
+    done = owner.rebuild(2, "--accept", "takes_out")
     still_open = monthly(done, "open")
     assert (sums(still_open), still_open["causes"], still_open["rules"]) == ([2_500, 500], {"rules": 1}, ["key"])
     assert done["rejects"] == {"before": {}, "after": {"missing_field": 1}}

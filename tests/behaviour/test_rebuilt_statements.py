@@ -14,7 +14,7 @@ def test_what_differs_from_a_statement_becomes_its_adjustments(simulate):
     owner.send(50, at="2025-01-31")
     owner.edit('one_of = ["live"] }', 'one_of = ["live"] }, { field = "amount", min = 2 }')
     owner.set_generation(2)
-    said = owner.command(*REBUILD)
+    said = owner.command(*REBUILD, "--accept", "takes_out")
     assert "1 row of monthly differs, by count 0, amount 49" in said
     assert "shop.results → shop.g2.results" in said
     owner.send(100, at="2025-01-31")

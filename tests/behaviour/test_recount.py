@@ -169,9 +169,11 @@ def test_history_after_an_upgrade(simulate):
     # Old records are deleted. Later windows can be recounted, and lose records only on the user's word.
     run.delete_before(run.pipeline.first_topic, 1)
     client = Client(run.file, directory=run.stack.directory)
-    refusal = run.command("recount", *bounds(then, now + DAY), "--yes", expect=1)
+    refusal = run.command("recount", *bounds(then, now + DAY), "--yes", "--accept", "takes_out", expect=1)
     assert "--trust-timestamps" in refusal
-    found = client.recount(since=to_rfc3339(then), until=to_rfc3339(now + DAY), reason="why", trust_timestamps=True)
+    found = client.recount(
+        since=to_rfc3339(then), until=to_rfc3339(now + DAY), reason="why", trust_timestamps=True, accept=["takes_out"]
+    )
     print(json.dumps(found.to_dict()))
     assert {span.begin for span in found.plan.open} == {now + 2 * HOUR}
     wait_for(run, then, now + HOUR, usage=601, all=601)

@@ -54,7 +54,7 @@ def test_a_record_on_which_the_job_has_failed_too_lets_numbers_fall(meter, monke
     fail_on(monkeypatch, "broken")
     meter.upgrade('one_of = ["live"] }', 'one_of = ["live"] }, { field = "id", not_one_of = ["wrong"] }')
 
-    done = meter.ask("recount", *JANUARY, *REASON)
+    done = meter.ask("recount", *JANUARY, *REASON, "--accept", "takes_out")
 
     assert done["adjustments"] == 2
     assert any("1 out_of_memory; the rejects topic has 1 of these" in note for note in done["notes"])

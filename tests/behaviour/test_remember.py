@@ -89,10 +89,9 @@ def test_a_day_that_is_sent_again_counts_its_missed_events_once(simulate):
     assert (replay["replayed"], replay["duplicates"], replay["warnings"]) == ([], 1, [])
     bounds = {"since": to_rfc3339(begin), "until": to_rfc3339(end), "timeout_s": WAIT_S}
     recounted = client.recount(**bounds, reason="to be sure", aggregate="usage")
-    # The corrections had another check than the result. So the row is partial, and the recount takes that mark away.
+    # The check has only come to accept more, so the row has no mark, and nothing differs.
     [compared] = recounted.to_dict()["aggregates"]
-    assert (compared["compared"], recounted.adjustments) == (1, 1)
-    assert [one["count"] for one in outputs(run, topics.corrections) if "adjustment" in one] == [0]
+    assert (compared["compared"], recounted.adjustments) == (1, 0)
 
     # Neither a void event nor one that the second delivery brought counts in a third one.
     client.void(["e5"], reason="a test event")

@@ -237,3 +237,15 @@ def test_a_quiet_period_searches_the_whole_month_before_and_a_recount_outdates_i
 
     assert "surecount recount" in team.cure(*CLOSE_FEBRUARY)
     assert "has come after `close`" in team.refusal(*VOID_COPIES)
+
+
+def test_a_rebuild_keeps_the_first_record_of_a_voided_retry(simulate):
+    team = Team(simulate, INLINE, raw_days=400, own_days=400, serves=False)
+    team.on("01-20", ("first", 900))
+    team.on("01-23", ("first", 900))
+    team.on("02-02")
+    team.refusal(*CLOSE_JANUARY)
+    team.command(*VOID_COPIES)
+    team.run.file.write_text(team.run.file.read_text().replace('name = "shop"\n', 'name = "shop"\ngeneration = 2\n'))
+    team.command("rebuild", "--reason", "a test", "--yes")
+    assert team.ask(*CLOSE_JANUARY)["totals"]["monthly"]["sum"] == {"amount": 900}

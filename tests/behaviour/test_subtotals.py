@@ -438,7 +438,7 @@ def test_a_recount_under_new_rules_skips_the_months_whose_subtotals_have_only_va
         assert meter.follow() == []
     meter.upgrade('["live"]', '["test"]')
 
-    done = meter.ask("recount", "--from", "2025-03-01", "--to", "2025-04-01", *REASON)
+    done = meter.ask("recount", "--from", "2025-03-01", "--to", "2025-04-01", *REASON, "--accept", "takes_out")
 
     is_whole = done["offsets"]["shop.in"] == len(meter.run.read("shop.in"))
     assert is_whole == (known != "all times are valid")

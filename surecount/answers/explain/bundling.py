@@ -17,8 +17,9 @@ import numpy as np
 from confluent_kafka import Message
 
 from surecount.answers.explain import collecting
+from surecount.answers.explain.batches import Batch
 from surecount.answers.explain.collecting import Choice, Collector, Judges, TooManyError, Topics
-from surecount.answers.explain.judging import Batch, Form, Judge, VerdictColumns
+from surecount.answers.explain.judging import Form, Judge, VerdictColumns
 from surecount.answers.explain.reading import Moment
 from surecount.answers.explain.records import Position, Seen, Verdict
 from surecount.answers.explain.shelf import (

@@ -11,7 +11,8 @@ from typing import Any, NamedTuple
 from confluent_kafka import Message
 
 from surecount.answers.explain import prefilter
-from surecount.answers.explain.judging import Batch, Judge
+from surecount.answers.explain.batches import Batch
+from surecount.answers.explain.judging import Judge
 from surecount.answers.explain.records import Position, Question, Seen, Story
 from surecount.answers.explain.shelf import Source
 from surecount.audit.outputs.contents import PREFIX, Headers, envelope_size, header, headers_of
@@ -31,6 +32,7 @@ from surecount.history.journal.entries import EventId, Origin, Recount
 from surecount.history.kept import CommittedFates, read_at, without_markers
 from surecount.history.versions import NO_PAST, ConfigVersion, ConfigVersions, Past
 from surecount.model.config import Pipeline
+from surecount.model.headers import ENTRY_HEADER
 from surecount.model.spec import MAIN_PATHWAY
 
 _OFFSET, _WATERMARK = f"{PREFIX}offset", f"{PREFIX}watermark"
@@ -176,6 +178,8 @@ class Collector:
 
         def take(run: Run) -> None:
             are_rejects = run.topic_partition[0] == self._topics.rejects
+            if are_rejects:  # what a recount has rejected follows from its own rules
+                run = Run(run.topic_partition, [one for one in run.messages if ENTRY_HEADER not in headers_of(one)])
             messages = sift(run.messages, needles) if are_rejects else run.messages
             if run.topic_partition[0] == self._topics.replay:
                 messages = without_markers(messages)
@@ -245,19 +249,7 @@ class Collector:
 
     def batch(self, messages: Sequence[Message]) -> Batch:
         """Records of one topic, as the job has read them."""
-        timestamps = [message.timestamp()[1] for message in messages]
-        if messages and messages[0].topic() == self._topics.rejects:
-            timestamps = [_number(headers_of(message), "timestamp") or 0 for message in messages]
-        elif messages and messages[0].topic() == self._topics.replay:
-            stated = (_number(headers_of(message), "timestamp") for message in messages)
-            timestamps = [own if ms is None else ms for ms, own in zip(stated, timestamps, strict=True)]
-        envelopes = [*map(self._envelope, messages)] if self._reads_envelopes else ()
-        return Batch([message.value() for message in messages], timestamps, envelopes)
-
-    def _envelope(self, message: Message) -> Envelope:
-        origin = self._topics.origin_of(message)
-        size = envelope_size(message) if message.topic() in self._topics.raw else 0
-        return Envelope(message.key(), headers_of(message), origin.topic, origin.partition, size)
+        return batch_of(self._topics, messages, with_envelopes=self._reads_envelopes)
 
     def clock(self, messages: Sequence[Message]) -> int | None:
         """The usual event time of some raw or clean records."""
@@ -316,6 +308,24 @@ class Collector:
             story.copies = (*story.copies, seen)
         else:
             story.inputs = (*story.inputs, seen)
+
+
+def batch_of(topics: Topics, messages: Sequence[Message], *, with_envelopes: bool) -> Batch:
+    """Records of one topic, as the job has read them."""
+    timestamps = [message.timestamp()[1] for message in messages]
+    if messages and messages[0].topic() == topics.rejects:
+        timestamps = [_number(headers_of(message), "timestamp") or 0 for message in messages]
+    elif messages and messages[0].topic() == topics.pipeline.topics.replay:
+        stated = (_number(headers_of(message), "timestamp") for message in messages)
+        timestamps = [own if ms is None else ms for ms, own in zip(stated, timestamps, strict=True)]
+    envelopes = [_envelope(topics, message) for message in messages] if with_envelopes else ()
+    return Batch([message.value() for message in messages], timestamps, envelopes)
+
+
+def _envelope(topics: Topics, message: Message) -> Envelope:
+    origin = topics.origin_of(message)
+    size = envelope_size(message) if message.topic() in topics.raw else 0
+    return Envelope(message.key(), headers_of(message), origin.topic, origin.partition, size)
 
 
 def stated_offset(reject: Message) -> int:

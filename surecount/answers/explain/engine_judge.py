@@ -9,7 +9,8 @@ import numpy as np
 import pyarrow as pa
 
 from surecount.answers.explain import prefilter
-from surecount.answers.explain.judging import Batch, Judge
+from surecount.answers.explain.batches import Batch
+from surecount.answers.explain.judging import Judge
 from surecount.answers.explain.records import Question
 from surecount.audit.records.judged import Judged
 from surecount.audit.records.plans import AggregatePlan
@@ -17,7 +18,7 @@ from surecount.audit.records.rules import Envelope
 from surecount.audit.records.user_code import retried
 from surecount.cluster.kafka.reader import NoAnswerError
 from surecount.engine.decoding import decode
-from surecount.engine.decoding.rejected import reason_of
+from surecount.engine.decoding.rejected import detail_of, reason_of
 from surecount.engine.fields.arrow_columns import WIDE, to_list
 from surecount.engine.fields.envelopes import Envelopes
 from surecount.engine.fields.scanning import scan
@@ -46,6 +47,12 @@ class EngineJudge(Judge):
         rows = prefilter.candidates(self.spec, keys, question.allowed, batch.values, batch.envelopes)
         return {rows[row] for row in super().asked(batch.only(rows), question)} if rows else set()
 
+    def details(self, batch: Batch) -> list[str]:
+        """The detail that the reject of each record would have. It is empty for one that is not rejected."""
+        assert isinstance(self.truth, EngineReader)
+        _, rejected = self.truth.decoded(batch.values, batch.timestamps, batch.envelopes)
+        return [rejected[row].detail if row in rejected else "" for row in range(len(batch.values))]
+
     def _reader(self, spec: Spec) -> EngineReader:
         return EngineReader(spec)
 
@@ -65,8 +72,19 @@ class EngineReader:
         self, values: Sequence[bytes | None], timestamps_ms: Sequence[int], envelopes: Sequence[Envelope] = ()
     ) -> Judged:
         """Raises NoAnswerError if a schema registry stays down, or a user's function keeps raising Retry."""
-        made: list[tuple[decode.Int64s, Judged]] = []
-        rejected: dict[int, str] = {}
+        parts, refused = self.decoded(values, timestamps_ms, envelopes)
+        made = [(columns.rows + first, self._events(columns)) for first, columns in parts]
+        if len(made) == 1 and np.array_equal(made[0][0], np.arange(len(values))):  # each record is one event
+            return made[0][1]
+        rejected = {row: reject.reason for row, reject in refused.items()}
+        return Judged.of_transform(len(values), len(self.spec.aggregates), self._fields, made, rejected)
+
+    def decoded(
+        self, values: Sequence[bytes | None], timestamps_ms: Sequence[int], envelopes: Sequence[Envelope]
+    ) -> tuple[list[tuple[int, decode.Columns]], dict[int, decode.Rejected]]:
+        """Columns, each with the number of the record that is their row 0, and the rejects by their numbers."""
+        made: list[tuple[int, decode.Columns]] = []
+        rejected: dict[int, decode.Rejected] = {}
         parts = [slice(0, len(values))]
         for part in parts:
             try:
@@ -77,13 +95,11 @@ class EngineReader:
                 if part.stop - part.start > 1:
                     parts += (slice(row, row + 1) for row in range(len(values)))
                 else:
-                    rejected[part.start] = reason_of(error)
+                    rejected[part.start] = decode.Rejected(0, reason_of(error), detail_of(error))
             else:
-                made.append((columns.rows + part.start, self._events(columns)))
-                rejected |= {one.row + part.start: one.reason for one in refused}
-        if len(made) == 1 and np.array_equal(made[0][0], np.arange(len(values))):  # each record is one event
-            return made[0][1]
-        return Judged.of_transform(len(values), len(self.spec.aggregates), self._fields, made, rejected)
+                made.append((part.start, columns))
+                rejected |= {reject.row + part.start: reject for reject in refused}
+        return made, rejected
 
     def _decode(
         self, values: Sequence[bytes | None], timestamps_ms: Sequence[int], envelopes: Sequence[Envelope]

@@ -7,9 +7,10 @@ from itertools import compress
 
 import numpy as np
 
+from surecount.answers.explain.batches import Batch
 from surecount.answers.explain.collecting import Collector, Judges, Topics
 from surecount.answers.explain.engine_judge import EngineJudge
-from surecount.answers.explain.judging import Batch, Judge
+from surecount.answers.explain.judging import Judge
 from surecount.cluster.kafka.partition import TopicPartition
 from surecount.cluster.kafka.ranges import Ranges
 from surecount.cluster.kafka.reader import offset_of

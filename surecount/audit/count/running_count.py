@@ -34,7 +34,7 @@ from surecount.audit.measures.value_sets import PARTS, ValueSets
 from surecount.audit.outputs.contents import header_ms, headers_of
 from surecount.audit.outputs.given_up import RecordId, given_up_notes
 from surecount.audit.outputs.offsets.version_plans import Plans, spread_ms
-from surecount.audit.outputs.rejects import Reject, is_reject_of, parse_reject
+from surecount.audit.outputs.rejects import Reject, is_of_recount, is_reject_of, parse_reject
 from surecount.audit.outputs.results import MalformedError
 from surecount.audit.proofs.inline.proof import ListProof
 from surecount.audit.records.event_times import MAX_EVENT_TIME_MS, is_kafka_time
@@ -403,7 +403,7 @@ class RunningCount:
     def _take_reject(self, message: Message) -> int:
         """Add a record of the rejects topic. Returns the Kafka timestamp of the rejected record, or -1."""
         headers = headers_of(message)
-        if is_reject_of(self._ingest, headers):
+        if is_reject_of(self._ingest, headers) or is_of_recount(headers):
             return -1
         try:
             reject = parse_reject(headers, message.key(), message.value())

@@ -47,6 +47,11 @@ def is_reject_of(job: str, headers: Headers) -> bool:
     return headers.get(f"{PREFIX}job") in (job, job.encode())
 
 
+def is_of_recount(headers: Headers) -> bool:
+    """Whether a recount wrote a record of the rejects topic. The proof of its entry covers these."""
+    return f"{PREFIX}entry" in headers
+
+
 def parse_reject(headers: Headers, key: bytes | None, value: bytes | None, limit: int | None = None) -> Reject:
     """Read a record of the rejects topic, which was written under a size ``limit``. Raises MalformedError.
 

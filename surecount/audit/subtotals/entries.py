@@ -68,4 +68,6 @@ class ProvenEntries:
         # With several codes, a proof also depends on which version has which.
         if len({*codes}) == 1:
             codes = [*filter(None, codes[:1])]
-        return f"{digest_of(encode(entry), sorted(spans), *codes)}.json"
+        # The releases up to 0.6.0 have proven recounts without a look at their moves.
+        checks = ["moves"] if entry.kind == "recount" else []
+        return f"{digest_of(encode(entry), sorted(spans), *codes, *checks)}.json"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from base64 import b64encode
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, nullcontext
 from copy import copy
 from dataclasses import dataclass
@@ -153,6 +153,13 @@ class Flink:
         self._tls = RestTls.from_environment()
         self._lasting: dict[str, Any] | None = None
         self._session: requests.Session | None = None
+        self._as_ended: Collection[str] = ()
+
+    def without_jobs(self, names: Collection[str]) -> Flink:
+        """A client that takes these jobs for ended, so that nothing waits for a job that keeps failing."""
+        client = copy(self)
+        client._as_ended = names
+        return client
 
     @contextmanager
     def one_look(self) -> Iterator[Flink]:
@@ -261,6 +268,8 @@ class Flink:
 
     def all_running(self, name: str) -> list[FlinkJob]:
         """All jobs of that name that have not ended, the newest first. There should be at most one."""
+        if name in self._as_ended:
+            return []
         return [job for job in self.jobs() if job.name == name and job.state in RUNNING_STATES]
 
     def remembered(self, job_id: str) -> str | None:

@@ -55,6 +55,7 @@ _FILE = re.compile(r"(\d{6})-(run|ends|refused|stopped|finished|moved)-([0-9a-f]
 _LOST = re.compile(r"\d{6}-lost-[0-9a-f]{32}-\d+-\d+\.json")
 _SETTLED = re.compile(r"settled-\d+\.json")
 _RESTATED = re.compile(r"restated-\d+\.json")
+_DEPLOYED = re.compile(r"deployed-(\d+)\.json")
 _IDENTITY, _RECOVERY, _RECOVERED = "ledger.json", "recovery.json", "recovered.json"
 _REBUILD = "rebuild.json"
 _RESTORE = "restore the file from a backup"
@@ -198,6 +199,11 @@ class Run:
         return self.versions.get("surecount", "0.1.").startswith(("0.1.", "0.2.", "0.3.", "0.4.", "0.5.", "0.6."))
 
     @property
+    def notes_replays(self) -> bool:
+        """Whether its release writes an entry for each replay into the raw topics. Both came with 0.7.0."""
+        return not self.parsed_first
+
+    @property
     def writes_remainders(self) -> bool:
         """Whether its release is known to write the remainders of float sums."""
         return not self.versions.get("surecount", "0.1.").startswith(("0.1.", "0.2."))
@@ -314,6 +320,16 @@ class Ledger:
         choices = [self._read(name) for name in self._folder.files() if _RESTATED.fullmatch(name)]
         newest_choice = max(choices, key=lambda choice: choice["at_ms"], default=None)
         return None if newest_choice is None else RestatedFrom(newest_choice["at_ms"], newest_choice["since_ms"])
+
+    def end_deploy(self) -> None:
+        """Record that a deploy is complete. What other rules have counted until now is meant to stay."""
+        at_ms = now_ms()
+        self._create(f"deployed-{at_ms}.json", {"version": VERSION, "at_ms": at_ms})
+
+    def deployed_ms(self) -> int | None:
+        """The time of the newest :meth:`end_deploy`."""
+        matches = map(_DEPLOYED.fullmatch, self._folder.files())
+        return max((int(match[1]) for match in matches if match), default=None)
 
     def add(self, run: Run) -> None:
         """Record a run before it is submitted. Raises TakenError if there is a run with its number."""

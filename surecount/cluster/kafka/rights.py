@@ -221,6 +221,9 @@ def _of_journal(pipeline: Pipeline, role: Role) -> Iterator[Needed]:
     if role == "operator":
         corrections = Right("topic", pipeline.topics.corrections, ("Write",))
         yield Needed(role, pipeline.kafka, corrections, "recount and void write adjustments")
+        yield Needed(
+            role, pipeline.kafka, Right("topic", pipeline.topics.rejects, ("Write",)), "recount writes rejects"
+        )
     if role == "reader":
         yield Needed(role, pipeline.kafka, Right("group", AUDIT_GROUP, ("Describe",)), "the journal is read in it")
 

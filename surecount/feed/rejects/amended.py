@@ -117,6 +117,7 @@ class Amended:
         counted = {
             (window.aggregate, window.time_ms): recount.entry.id
             for recount in self._recounts
+            if recount.entry.number >= (reject.recount or 0)  # what an earlier one has counted is taken out since
             for (windows,) in self._database.execute(_FIRST_COPY, (event, recount.entry.number))
             for window in pickle.loads(windows)
             if recount.is_newest(window) and any(one.name == window.aggregate for one in self._pipeline.aggregate)

@@ -10,8 +10,10 @@ from typing import TypeVar
 
 from surecount.cluster.kafka import topics
 from surecount.cluster.kafka.ranges import Ranges
+from surecount.engine.fields.reasons import BEYOND_HORIZON, RECORD_TOO_LARGE
+from surecount.engine.recount.failures import PASSING
 from surecount.feed.rejects.reading import Reject
-from surecount.history.journal.entries import Cut, OfRejects, offsets, positions
+from surecount.history.journal.entries import Cut, Dismiss, OfRejects, offsets, positions
 from surecount.history.journal.log import Journal
 from surecount.model.config import Pipeline
 from surecount.model.spec import FOREVER
@@ -93,3 +95,32 @@ class Coverage:
     def _topic_id(self) -> str | None:
         topic = self._pipeline.topics.rejects
         return topics.ids_of(self._pipeline.kafka, [topic]).get(topic)
+
+
+class Dismissals:
+    """Finds the dismissal of a raw record, in any generation, and also if Kafka has deleted its reject."""
+
+    def __init__(self, journal: Journal) -> None:
+        self._entries = [entry for entry in journal.of_rejects if isinstance(entry, Dismiss) and entry.counts]
+        self._by_digest = {digest: entry for entry in self._entries for digest in entry.digests}
+
+    def __bool__(self) -> bool:
+        return bool(self._entries)
+
+    @property
+    def may_be_valid(self) -> bool:
+        """Whether the same rules may accept a dismissed record when they read it again."""
+        by_circumstances = {BEYOND_HORIZON, RECORD_TOO_LARGE, *PASSING}
+        return any(by_circumstances & entry.counts.keys() for entry in self._entries)
+
+    def of_record(self, record: Reject, reason: str | None, time_ms: int) -> Dismiss | None:
+        """The entry for a rejected record with this event time. Its headers are those of a reject."""
+        if entry := self._by_digest.get(digest_of(record)):
+            return entry
+        # A large entry names no records. In doubt it covers one, since that only makes somebody decide.
+        kafka_ms = record.number("timestamp") or 0
+        for entry in self._entries:
+            has_time = any(entry.begin <= ms < entry.end for ms in (time_ms, kafka_ms))
+            if not entry.digests and has_time and kafka_ms <= entry.at and (reason is None or reason in entry.counts):
+                return entry
+        return None

@@ -11,6 +11,7 @@ from surecount.errors import SurecountError
 from surecount.feed.rejects.covered import EntryDraft
 from surecount.feed.rejects.open_items import OpenItems, Selection
 from surecount.feed.rejects.reading import check_reasons, no_progress
+from surecount.feed.rejects.settled import SettledRejects
 from surecount.feed.rejects.since_close import RejectsSince
 from surecount.history.evidence.input.lost_books import check_journal
 from surecount.history.journal.entries import Dismiss
@@ -57,6 +58,8 @@ def dismiss(
         return None
     entry = replace(draft.entry(Dismiss, journal, note.strip()), deleted_of=deleted_of)
     on_plan(entry)
+    afterwards = SettledRejects(pipeline, replace(journal, entries=(*journal.entries, entry)), items.ranges)
+    entry = replace(entry, settled_rejects=afterwards.next_note(history, searches=True))
     append(pipeline, journal, entry)
     return entry
 

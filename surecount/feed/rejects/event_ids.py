@@ -122,14 +122,33 @@ class EventIds:
 
 def decoded(decoder: Decoder, records: Sequence[Reject], kafka_ms: Sequence[int]) -> list[tuple[int, Columns]]:
     """Decode records. Returns columns, each with the index of the record that is their row 0."""
+    return [(first, columns) for first, columns, _ in _with_rejected(decoder, records, kafka_ms) if columns is not None]
+
+
+def filtered(decoder: Decoder, records: Sequence[Reject], kafka_ms: Sequence[int]) -> set[int]:
+    """Return the indexes of the records that neither count nor are rejected."""
+    rows = {*range(len(records))}
+    for first, columns, rejected in _with_rejected(decoder, records, kafka_ms):
+        rows -= {first + row for row in (*rejected, *(() if columns is None else columns.rows.tolist()))}
+    return rows
+
+
+def _with_rejected(
+    decoder: Decoder, records: Sequence[Reject], kafka_ms: Sequence[int], first: int = 0
+) -> Iterator[tuple[int, Columns | None, list[int]]]:
     try:
-        return [(0, decoder(_batch(records, kafka_ms))[0])]
+        columns, rejected = decoder(_batch(records, kafka_ms))
     except Retry as error:  # without the ids, a replay would count events twice
         cause = error.message if isinstance(error, SurecountError) else failures.printable(failures.text_of(error))
         raise SurecountError(f"event ids cannot be read now: {cause}") from error
     except Exception:  # noqa: BLE001  # as in the job, one record must not stop the others
-        singles = enumerate(zip(records, kafka_ms, strict=True)) if len(records) > 1 else ()
-        return [(at, columns) for at, (record, ms) in singles for _, columns in decoded(decoder, [record], [ms])]
+        if len(records) <= 1:
+            yield first, None, [0]
+            return
+        for at, (record, ms) in enumerate(zip(records, kafka_ms, strict=True)):
+            yield from _with_rejected(decoder, [record], [ms], at)
+    else:
+        yield first, columns, [reject.row for reject in rejected]
 
 
 def of_texts(event_id: Sequence[str]) -> bytes:

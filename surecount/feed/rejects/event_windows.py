@@ -9,7 +9,7 @@ from surecount.engine.decoding.decode import Decoder
 from surecount.engine.fields import failures
 from surecount.engine.windowing import window_bounds
 from surecount.errors import SurecountError
-from surecount.feed.rejects.event_ids import decoded
+from surecount.feed.rejects.event_ids import decoded, filtered
 from surecount.feed.rejects.reading import Reject
 from surecount.model.config import Pipeline
 from surecount.model.spec import Spec
@@ -50,3 +50,7 @@ class EventWindows:
                     end = window_bounds.end(aggregate.window, start)
                     found[first + row].append(Counted(aggregate.name, time_ms, start, end))
         return found
+
+    def filtered(self, records: Sequence[Reject], kafka_ms: Sequence[int]) -> set[int]:
+        """Return the indexes of the records that no aggregate wants."""
+        return filtered(self._decoder, records, kafka_ms) if records else set()

@@ -38,12 +38,14 @@ class Outstanding:
 
     - ``reasons``: the number of the open ones, by reason.
     - ``too_old``: by aggregate, the windows of the open ones with the reason ``beyond_horizon``.
+    - ``undated``: the number of further open ones, by reason. Their times cannot be believed, so they may belong here.
     - ``dismissed``: the entries that have written the others off, the oldest first.
     """
 
     reasons: Counter[str] = field(default_factory=Counter)
     too_old: dict[str, Span] = field(default_factory=dict)
     dismissed: list[Dismissed] = field(default_factory=list)
+    undated: Counter[str] = field(default_factory=Counter)
 
     @property
     def uncounted(self) -> int:
@@ -83,7 +85,9 @@ def outstanding(
         if is_left_out is not None and is_left_out(item.reject):
             continue
         reason = item.reject.reason
-        if (entry := item.dismissal) is not None:
+        if item.is_undated:  # a statement lists only the dismissals that are known to be of its period
+            found.undated[reason] += item.is_open
+        elif (entry := item.dismissal) is not None:
             dismissed.setdefault(entry.number, Dismissed(entry.id, entry.note, entry.by, entry.at))
             dismissed[entry.number].reasons[reason] += 1
         elif item.is_open:

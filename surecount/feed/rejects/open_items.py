@@ -1,7 +1,7 @@
 """Decide which rejects are open. Commands, statements, the page and the alerts all ask here.
 
-A reject is settled if a replay has sent it, a recount has counted it, its event counts or is void, or somebody has
-dismissed it. What cannot be shown to be settled is open. The states are in a temporary database on disk.
+A reject is settled if a replay has sent it, a recount has counted or filtered it, its event counts or is void, or
+somebody has dismissed it. What cannot be shown to be settled is open. The states are in a temporary database on disk.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ import json
 import sqlite3
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import StrEnum
 from functools import cached_property
 from itertools import chain
@@ -28,22 +28,23 @@ from surecount.feed.rejects.amended import is_void, is_wholly_recounted, open_am
 from surecount.feed.rejects.covered import Coverage, digest_of
 from surecount.feed.rejects.duplicates import REPEATED, open_duplicates, parts, temporary_database
 from surecount.feed.rejects.event_ids import replayed_ms
-from surecount.feed.rejects.event_times import EventTimes, stated_time
+from surecount.feed.rejects.event_times import EventTimes, RejectTime, stated_time
 from surecount.feed.rejects.event_windows import EventWindows
 from surecount.feed.rejects.past_replays import PastReplays, content_of, replayed_positions
 from surecount.feed.rejects.reading import Reject, committed_ranges, no_progress, read
 from surecount.feed.rejects.recounted_records import RecountedRecords
+from surecount.feed.rejects.reset_clocks import RESET_CLOCK_MS
 from surecount.history.journal.entries import Dismiss, OfRejects, Span, Withhold
 from surecount.history.journal.log import Journal
 from surecount.history.log import KafkaLog, OnProgress
 from surecount.history.scope import Scope
 from surecount.history.versions import History, aggregate_versions
 from surecount.model.config import Pipeline
-from surecount.model.spec import MAX_EVENT_TIME_MS, Aggregate
+from surecount.model.spec import FOREVER, MAX_EVENT_TIME_MS, NEVER, Aggregate
 
 _TABLES = """
 PRAGMA journal_mode = OFF;
-CREATE TABLE items (reject PRIMARY KEY, state, times, lacking, dismissal, digest, content) WITHOUT ROWID;
+CREATE TABLE items (reject PRIMARY KEY, state, times, lacking, dismissal, undated, digest, content) WITHOUT ROWID;
 CREATE TABLE copies (reject, content);
 """
 _KEEP_ONE_OF_A_RECORD = """
@@ -59,6 +60,7 @@ class State(StrEnum):
     OPEN = "open"
     REPLAYED = "replayed"
     RECOUNTED = "recounted"
+    FILTERED = "filtered"
     COUNTED = "counted"
     VOID = "void"
     DISMISSED = "dismissed"
@@ -68,7 +70,8 @@ class State(StrEnum):
 class Selection:
     """The rejects with a time from ``begin`` to before ``end``, and with one of ``reasons`` if there are any.
 
-    With ``aggregates``, it is the start of one of their windows that has to be in this range.
+    With ``aggregates``, it is the start of one of their windows that has to be in this range. Unless the range
+    is in a closed period, it also has the rejects without a believable time that came after its begin.
     """
 
     begin: int = 0
@@ -90,13 +93,17 @@ class Selection:
 
 @dataclass(frozen=True)
 class Item:
-    """A reject with its state, and its ``times`` in ms. ``lacking`` are its windows that no recount has put it in."""
+    """A reject with its state, and its ``times`` in ms. ``lacking`` are its windows that no recount has put it in.
+
+    It ``is_undated`` if it is selected only because its time cannot be believed.
+    """
 
     reject: Reject
     state: State
     times: list[int]
     lacking: list[Span]
     dismissal: OfRejects | None = None
+    is_undated: bool = False
 
     @property
     def is_open(self) -> bool:
@@ -130,7 +137,7 @@ class OpenItems:
         self.ranges = committed_ranges(pipeline) if ranges is None else ranges
         self.doubts: list[str] = []
         self._times = EventTimes(pipeline)
-        self._replays = PastReplays(pipeline, [*self.ranges])
+        self._replays = PastReplays(pipeline, [*self.ranges], journal)
         self._recounted = RecountedRecords(pipeline, aggregate_versions(history))
         self._dismissed = Coverage(pipeline, journal, Dismiss)
         self._withheld = Coverage(pipeline, journal, Withhold)
@@ -170,30 +177,50 @@ class OpenItems:
 
     def _add(self, database: sqlite3.Connection, part: list[Reject], selection: Selection) -> None:
         self._recounted.begin_part(part)
-        all_times = self._times_of(part, selection)
-        for reject, times, windows in zip(part, all_times, self._windows(all_times, selection), strict=True):
+        judged = self._times_of(part, selection)
+        all_times = [time.times for time in judged]
+        selected = self._windows(all_times, selection)
+        undated = self._undated(part, judged, selection)
+        for row, (reject, times) in enumerate(zip(part, all_times, strict=True)):
             digest, content = digest_of(reject), content_of(reject)
             for position in {*replayed_positions(reject)} - {reject.position}:
                 database.execute("INSERT INTO copies VALUES (?, ?)", (position, content))
-            if not windows:
+            if not (windows := selected[row] or undated.get(row)):
                 continue
             lacking = [window for window in windows if not self._is_recounted_in(window, reject)]
             state = self._state(reject, times, lacking)
             dismissal = self._dismissed.entry_of(reject, times) if state == State.DISMISSED else None
-            row = (reject.position, state, json.dumps(times), json.dumps(lacking), dismissal and dismissal.number)
-            database.execute("INSERT INTO items VALUES (?, ?, ?, ?, ?, ?, ?)", (*row, digest, content))
+            item = (reject.position, state, json.dumps(times), json.dumps(lacking), dismissal and dismissal.number)
+            database.execute(
+                "INSERT INTO items VALUES (?, ?, ?, ?, ?, ?, ?, ?)", (*item, not selected[row], digest, content)
+            )
 
-    def _times_of(self, part: list[Reject], selection: Selection) -> list[list[int]]:
+    def _times_of(self, part: list[Reject], selection: Selection) -> list[RejectTime]:
         """A list of all rejects needs no function and no registry. A period must not lose a reject for lack of them."""
         if self._decodes:
             try:
-                return self._times.of(part)
+                return self._times.judged(part)
             except SurecountError as error:
                 if not selection.is_of_any_time:
                     raise
                 self.doubts.append(error.message)
                 self._decodes = self._searches = False
-        return [[stated_time(reject)] for reject in part]
+        return [RejectTime([stated_time(reject)]) for reject in part]
+
+    def _undated(self, part: list[Reject], judged: list[RejectTime], selection: Selection) -> dict[int, list[Span]]:
+        """The rejects that may be usage of the selected time, whatever they state: their own windows, by row."""
+        names = {aggregate.name for aggregate in selection.aggregates or ()}
+        for close in self._journal.periods.values():
+            if close.begin <= selection.begin and selection.end <= close.end and names <= close.aggregates.keys():
+                return {}  # or each piece of junk would stop the adjustments of all earlier periods
+        rows = [
+            row
+            for row, (times, is_believable) in enumerate(judged)
+            if part[row].written_ms > selection.begin
+            and (not is_believable or max(times) < selection.begin - RESET_CLOCK_MS)
+        ]
+        of_any_time = replace(selection, begin=NEVER, end=FOREVER)
+        return dict(zip(rows, self._windows([judged[row].times for row in rows], of_any_time), strict=True))
 
     def _windows(self, all_times: list[list[int]], selection: Selection) -> list[list[Span]]:
         """The selected windows of each reject, given its times. It has none if it is not selected."""
@@ -215,7 +242,15 @@ class OpenItems:
 
     def _is_recounted_in(self, window: Span, reject: Reject) -> bool:
         recount = self._journal.recount_of(window.aggregate, window.begin)
+        if reject.recount is not None and (recount is None or recount.number < reject.recount):
+            return True  # the recount that has rejected it has left this aggregate alone
         return self._decodes and self._recounted.has_counted(recount, reject)
+
+    def _is_filtered(self, reject: Reject, windows: list[Span]) -> bool:
+        """A record is filtered for all aggregates or for none, so the newest recount of any of its windows decides."""
+        recounts = filter(None, (self._journal.recount_of(window.aggregate, window.begin) for window in windows))
+        newest = max(recounts, key=lambda recount: recount.number, default=None)
+        return self._decodes and self._recounted.has_filtered(newest, reject)
 
     def _state(self, reject: Reject, times: list[int], lacking: list[Span]) -> State:
         if self._replays.has_sent(reject):
@@ -226,6 +261,8 @@ class OpenItems:
             return State.VOID
         if self._dismissed.entry_of(reject, times):
             return State.DISMISSED
+        if self._is_filtered(reject, lacking):
+            return State.FILTERED
         if self._withheld.entry_of(reject, times) or not self._replays.has_passed(reject):
             return State.OPEN
         if self._is_partly_recounted(reject, times):
@@ -308,12 +345,13 @@ class OpenItems:
             self.doubts.append(error.message)
 
     def _item(self, database: sqlite3.Connection, reject: Reject) -> Item | None:
-        query = "SELECT state, times, lacking, dismissal FROM items WHERE reject = ?"
+        query = "SELECT state, times, lacking, dismissal, undated FROM items WHERE reject = ?"
         if (row := database.execute(query, (reject.position,)).fetchone()) is None:
             return None
-        state, times, lacking, number = row
+        state, times, lacking, number, is_undated = row
         dismissal = next((entry for entry in self._journal.of_rejects if entry.number == number), None)
-        return Item(reject, State(state), json.loads(times), [Span(*span) for span in json.loads(lacking)], dismissal)
+        windows = [Span(*span) for span in json.loads(lacking)]
+        return Item(reject, State(state), json.loads(times), windows, dismissal, bool(is_undated))
 
 
 def _has_open(database: sqlite3.Connection) -> bool:

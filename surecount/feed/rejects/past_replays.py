@@ -18,7 +18,9 @@ from surecount.cluster.kafka.settings import Topic
 from surecount.errors import DeniedError
 from surecount.feed.rejects.reading import Reject, read
 from surecount.feed.rejects.replay_evidence import Evidence
+from surecount.feed.rejects.replay_notes import ReplayNotes
 from surecount.feed.rejects.targets import LeftOutError, Targets, check_fits
+from surecount.history.journal.log import Journal
 from surecount.history.log import OnProgress
 from surecount.model.config import Pipeline
 from surecount.model.headers import REPLAYED_HEADER, RETURNED_HEADER, as_sent
@@ -38,7 +40,8 @@ def replayed_positions(record: Reject) -> list[str]:
 class PastReplays:
     """Asks the replay topic, and the committed offsets of these ``partitions`` of the rejects topic."""
 
-    def __init__(self, pipeline: Pipeline, partitions: Sequence[TopicPartition]) -> None:
+    def __init__(self, pipeline: Pipeline, partitions: Sequence[TopicPartition], journal: Journal) -> None:
+        self._notes = ReplayNotes(pipeline, journal)
         self._pipeline, self._partitions = pipeline, partitions
         self._sent = Evidence(pipeline, clock.now_ms(), forgotten="send")
         self._maybe_sent = Evidence(pipeline, clock.now_ms(), forgotten="skip")
@@ -47,6 +50,8 @@ class PastReplays:
 
     def has_sent(self, reject: Reject) -> bool:
         """Whether the replay topic has it."""
+        if reject.recount is not None:
+            return False
         try:
             return self._may_ask and self._sent.was_replayed(reject, self._pipeline.topics.replay)
         except DeniedError:
@@ -54,12 +59,13 @@ class PastReplays:
             return False
 
     def has_passed(self, reject: Reject) -> bool:
-        """Whether a replay has sent it, or has left it out for good. Kafka forgets that after some days."""
-        return reject.offset < (self._offset(reject) or 0) and self._can_be_sent(reject)
+        """Whether a replay has sent it, or has left it out for good."""
+        is_passed = self._notes.has_passed(reject) or reject.offset < (self._offset(reject) or 0)
+        return is_passed and self._can_be_sent(reject)
 
     def is_forgotten(self, reject: Reject) -> bool:
         """Whether only its source topic can tell if it was replayed."""
-        if self.goes_to_replay_topic(reject) or self._offset(reject) is not None:
+        if reject.recount is not None or self.goes_to_replay_topic(reject) or self._offset(reject) is not None:
             return False
         with suppress(DeniedError):
             return self._maybe_sent.was_replayed(reject, reject.header("topic"))

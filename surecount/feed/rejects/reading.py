@@ -99,6 +99,12 @@ class Reject:
         return read_at(self.header("read_at"))
 
     @property
+    def recount(self) -> int | None:
+        """The number of the recount that has written it. None if a job has."""
+        number = self.header("entry").removeprefix("recount-")
+        return int(number) if number.isascii() and number.isdigit() else None
+
+    @property
     def is_marker(self) -> bool:
         """Whether this record of the replay topic is no replayed reject, but tells ingest that an id is void."""
         return bool(self.header("void"))

@@ -105,7 +105,16 @@ class Recounted:
     def may_hide(self, record: Reject, windows: Sequence[Counted], reach_ms: int) -> bool:
         """Whether the gap may have a copy of a record, which counts in one of its windows."""
         earliest_ms = min([stated_ms(record), *(window.time_ms for window in windows)]) - reach_ms
-        return bool(self.gap) and earliest_ms <= self.certain_ms and any(map(self.is_newest, windows))
+        if not self.gap or earliest_ms > self.certain_ms:
+            return False
+        return any(self.is_newest(window) and self._has_taken_in(window) for window in windows)
+
+    def _has_taken_in(self, window: Counted) -> bool:
+        """Otherwise the window has only events that the job has counted, and a replay looks for these itself."""
+        of_window = (
+            one for one in self._journal.recounts if any(s.has(window.aggregate, window.start) for s in one.spans)
+        )
+        return any(recount.moves is None or recount.moves.taken_in for recount in of_window)
 
     def is_newest(self, window: Counted) -> bool:
         """Whether the totals of a window are those of this recount."""

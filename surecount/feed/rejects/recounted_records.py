@@ -1,4 +1,4 @@
-"""Find the rejects whose own records a recount has read and counted. This needs no search for their events."""
+"""Find the rejects whose own records a recount has counted or filtered. This needs no search for their events."""
 
 from __future__ import annotations
 
@@ -30,10 +30,11 @@ class RecountedRecords:
         self._rules: dict[str, EventWindows] = {}
         self._part: list[Reject] = []
         self._valid: dict[str, set[str]] = {}
+        self._filtered: dict[str, set[str]] = {}
 
     def begin_part(self, part: list[Reject]) -> list[Reject]:
         """Pass on the rejects that are asked about next, so that they can be decoded together."""
-        self._part, self._valid = part, {}
+        self._part, self._valid, self._filtered = part, {}, {}
         return part
 
     def has_counted(self, recount: Recount | None, reject: Reject) -> bool:
@@ -46,14 +47,31 @@ class RecountedRecords:
             self._valid[recount.id] = self._valid_positions(recount)
         return reject.position in self._valid[recount.id]
 
+    def has_filtered(self, recount: Recount | None, reject: Reject) -> bool:
+        """Whether one has read a record, and its rules want it in no aggregate."""
+        if recount is None or not self._has_read(recount, reject):
+            return False
+        if recount.id not in self._filtered:
+            # A reject that has lost its value would pass for a tombstone, which any filter leaves out.
+            rejects = [one for one in self._part if one.reason not in BY_LIMITS and not one.header("size")]
+            try:
+                rows = self._rules_of(recount).filtered(rejects, [*map(stated_ms, rejects)])
+            except SurecountError:
+                rows = set()
+            self._filtered[recount.id] = {rejects[row].position for row in rows}
+        return reject.position in self._filtered[recount.id]
+
+    def _rules_of(self, recount: Recount) -> EventWindows:
+        if recount.id not in self._rules:
+            self._rules[recount.id] = windows_of_recount(recount, self._pipeline, self._versions)
+        return self._rules[recount.id]
+
     def _valid_positions(self, recount: Recount) -> set[str]:
         """The part's rejects that count by a recount's rules. It is empty if these cannot be applied here."""
         left_out = {*recount.replayed}
         rejects = [one for one in self._part if one.reason not in BY_LIMITS and one.stated_origin not in left_out]
         try:
-            if recount.id not in self._rules:
-                self._rules[recount.id] = windows_of_recount(recount, self._pipeline, self._versions)
-            windows = self._rules[recount.id].of(rejects, [*map(stated_ms, rejects)])
+            windows = self._rules_of(recount).of(rejects, [*map(stated_ms, rejects)])
         except SurecountError:
             return set()
         return {reject.position for reject, counted in zip(rejects, windows, strict=True) if counted}

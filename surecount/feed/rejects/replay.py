@@ -29,10 +29,12 @@ from surecount.errors import SurecountError
 from surecount.feed.rejects.amended import is_wholly_recounted
 from surecount.feed.rejects.covered import Coverage
 from surecount.feed.rejects.duplicates import EXPLANATIONS, temporary_database
+from surecount.feed.rejects.earlier_replays import EarlierReplays
 from surecount.feed.rejects.open_items import OpenItems, Selection
 from surecount.feed.rejects.raw_topics import RawTopics
 from surecount.feed.rejects.reading import REASONS, Reject, check_reasons, committed_ranges, no_progress
 from surecount.feed.rejects.replay_evidence import Evidence
+from surecount.feed.rejects.replay_notes import ReplayNotes
 from surecount.feed.rejects.replay_plan import ReplayPlan
 from surecount.feed.rejects.targets import (
     ONLY_WHEN_NAMED,
@@ -153,7 +155,8 @@ def replay(
         journal = read_journal(pipeline, if_allowed=True) if dry_run else read_decided(pipeline)
         check_current(pipeline, journal)
         ranges = committed_ranges(pipeline)
-        evidence = Evidence(pipeline, clock.now_ms(), forgotten)
+        earlier = EarlierReplays(pipeline, journal, history, ranges)
+        evidence = Evidence(pipeline, clock.now_ms(), forgotten, earlier.have_passed)
         positions = _Positions(pipeline, ranges, evidence, settled=not dry_run)
 
         def record_of(reject: Reject) -> Record:
@@ -171,6 +174,8 @@ def replay(
                 _add_earlier_withheld(pipeline, journal, named, history, summary)
             for chunk in _chunks(plan, record_of, summary):
                 chunk.send(transaction, positions, summary)
+        if transaction is not None and summary.replayed and not pipeline.deduplicates:
+            _note(pipeline, earlier.notes, summary, positions, transaction)
     except SurecountError as error:
         raise SurecountError(
             f"{error.message}\nat least {plural(summary.replayed.total(), 'rejects were')} replayed before that",
@@ -194,6 +199,23 @@ def _withhold(
     check_journal(pipeline, journal)
     entry = plan.withheld.entry(Withhold, journal, "; ".join(sorted(plan.whys)))
     topic = pipeline.journal_topics.journal
+    ensure(pipeline, [topic])
+    with _as_surecount_error(transaction):
+        transaction.commit([Record(topic, encode(entry), entry.id.encode(), partition=0)], [])
+
+
+def _note(
+    pipeline: Pipeline, notes: ReplayNotes, summary: Summary, positions: _Positions, transaction: Transaction
+) -> None:
+    """Commit the entry of a replay. No other command has written since it began, but it may have withheld rejects."""
+    topic = pipeline.journal_topics.journal
+    if (journal := read_decided(pipeline)).is_hidden:  # this user's replays are known only by their copies
+        return
+    check_journal(pipeline, journal)
+    counts = Counter[str]()
+    for (reason, _), number in summary.replayed.items():
+        counts[reason] += number
+    entry = notes.next_entry(journal, counts, positions.passed)
     ensure(pipeline, [topic])
     with _as_surecount_error(transaction):
         transaction.commit([Record(topic, encode(entry), entry.id.encode(), partition=0)], [])
@@ -271,6 +293,8 @@ class _Positions:
         self._isolation = "read_committed" if settled else "read_uncommitted"
         self._topic_partitions = [ClientPartition(*topic_partition) for topic_partition in ranges]
         self._known: dict[str, tuple[Any, dict[int, int]]] = {}
+        self.passed: dict[str, dict[int, int]] = {}
+        """All offsets that :meth:`at` has got."""
 
     def check(self, reject: Reject, topic: str) -> None:
         """Raise LeftOutError if a reject was replayed or left out before, by committed offset or other evidence."""
@@ -281,6 +305,8 @@ class _Positions:
 
     def at(self, ends: Mapping[str, Mapping[int, int]]) -> Offsets:
         """Return offsets by reason and partition in the form in which they are committed."""
+        for reason, offsets in ends.items():
+            self.passed.setdefault(reason, {}).update(offsets)
         topic, metadata = self._pipeline.topics.rejects, json.dumps({"version": _VERSION})
         return [
             (self._of(reason)[0], [ClientPartition(topic, *at, metadata) for at in offsets.items()])

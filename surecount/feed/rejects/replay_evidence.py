@@ -7,6 +7,7 @@ replayed to ingest, until retention deletes it. Other topics are not searched.
 from __future__ import annotations
 
 import sqlite3
+from collections.abc import Callable
 from contextlib import closing
 from functools import cached_property
 
@@ -32,10 +33,17 @@ class Evidence:
     """Decide on rejects without a committed offset.
 
     ``forgotten`` is what to do if it cannot be found out whether a reject was replayed: "skip" or "send" it, or raise
-    an error for None.
+    an error for None. Before that, ``look_further`` may still find it out.
     """
 
-    def __init__(self, pipeline: Pipeline, now_ms: int, forgotten: str | None = None) -> None:
+    def __init__(
+        self,
+        pipeline: Pipeline,
+        now_ms: int,
+        forgotten: str | None = None,
+        look_further: Callable[[Reject], bool | None] = lambda _: None,
+    ) -> None:
+        self._look_further = look_further
         self._pipeline = pipeline
         self._now_ms = now_ms
         self._forgotten = forgotten
@@ -52,6 +60,8 @@ class Evidence:
         # An offset committed after this reject was written would not have expired yet.
         if reject.written_ms > self._now_ms - self._kept_ms:
             return False
+        if (was_replayed := self._look_further(reject)) is not None:
+            return was_replayed
         if self._forgotten is not None:
             return self._forgotten == "skip"
         raise SurecountError(

@@ -9,11 +9,13 @@ from __future__ import annotations
 import sqlite3
 from collections.abc import Callable, Iterator
 from contextlib import suppress
+from functools import cached_property
 from typing import NamedTuple
 
 from surecount.cluster.kafka.patterns import resolved
 from surecount.cluster.kafka.ranges import Ranges
 from surecount.cluster.kafka.transactional_producer import Record
+from surecount.engine.fields.reasons import BEYOND_HORIZON
 from surecount.engine.windowing import window_bounds
 from surecount.errors import SurecountError
 from surecount.feed.rejects.amended import Amended, is_void, is_wholly_recounted, open_amended
@@ -21,6 +23,7 @@ from surecount.feed.rejects.covered import Coverage, EntryDraft
 from surecount.feed.rejects.duplicates import REPEATED, Duplicates, open_duplicates, parts
 from surecount.feed.rejects.event_times import EventTimes
 from surecount.feed.rejects.reading import Reject, read
+from surecount.feed.rejects.reset_clocks import RESET_CLOCK_MS, before_newest_ms
 from surecount.feed.rejects.targets import LeftOutError
 from surecount.history.journal.advice import recount_command
 from surecount.history.journal.entries import Dismiss, Span, Withhold
@@ -33,6 +36,7 @@ _TABLES = """
 PRAGMA journal_mode = OFF;
 CREATE TABLE left_out (reject PRIMARY KEY, why, is_final) WITHOUT ROWID;
 """
+_RESET_CLOCK = "its event time is over 400 days before that of the newest records, so its clock may be wrong"
 
 
 class LeftOut(NamedTuple):
@@ -127,6 +131,7 @@ class ReplayPlan:
     def _decide_part(self, part: list[Reject], duplicates: Duplicates, amended: Amended) -> set[str]:
         """Decide on some rejects, and return the topics of those that are to be sent or withheld."""
         targets, withheld = set[str](), list[tuple[Reject, bool]]()
+        of_reset_clocks = self._of_reset_clocks([reject for reject in part if self._target(reject) is not None])
         for reject in part:
             if (target := self._target(reject)) is None:
                 continue
@@ -139,7 +144,8 @@ class ReplayPlan:
                 continue
             targets.add(target)
             unchecked = duplicates.unchecked(reject)
-            if why := amendment or (unchecked and unchecked.why):
+            is_reset = reject.position in of_reset_clocks
+            if why := amendment or (unchecked and unchecked.why) or (_RESET_CLOCK if is_reset else ""):
                 self._leave_out(reject, LeftOut(why, is_final=True))
                 self.whys.add(why)
                 withheld.append((reject, unchecked is not None and unchecked.can_be_recounted))
@@ -151,6 +157,17 @@ class ReplayPlan:
             if can_be_recounted:
                 self._note_recount(its_times)
         return targets
+
+    def _of_reset_clocks(self, rejects: list[Reject]) -> set[str]:
+        """The positions of the rejects whose event time is far too old."""
+        chosen = [reject for reject in rejects if reject.reason != BEYOND_HORIZON]  # the user has named this reason
+        times = zip(chosen, map(max, self._times.of(chosen)), strict=True)
+        old = [(reject, time_ms) for reject, time_ms in times if time_ms < reject.written_ms - RESET_CLOCK_MS]
+        return {reject.position for reject, time_ms in old if time_ms < self._earliest_ms}
+
+    @cached_property
+    def _earliest_ms(self) -> int:
+        return before_newest_ms(self._pipeline)
 
     def _note_recount(self, times: list[int]) -> None:
         for aggregate in self._aggregates:

@@ -9,6 +9,7 @@ from surecount.cluster.kafka import topics
 from surecount.cluster.kafka.ranges import Ranges
 from surecount.feed.rejects.of_period import Outstanding, outstanding
 from surecount.feed.rejects.reading import Reject, committed_ranges
+from surecount.feed.rejects.settled import SettledRejects
 from surecount.history.deletions.outputs import deleted_from
 from surecount.history.evidence.whole import OPEN_REJECTS, TOO_OLD
 from surecount.history.journal.entries import Close, Cut, Dismiss, Span, offsets, positions
@@ -54,13 +55,16 @@ class RejectsSince:
         )
 
     def has_deleted(self, close: Close) -> bool:
-        """Whether Kafka may have deleted rejects that came after a close, and that no dismissal has written off."""
+        """Whether Kafka may have deleted rejects that came after a close, and that no entry knows to be settled."""
         dismissals = [entry for entry in self._journal.of_rejects if isinstance(entry, Dismiss)]
         cuts = [close.rejects_cut, *(entry.cut for entry in dismissals if close.name in entry.deleted_of)]
         known = [*map(self._ends_in, cuts)]
-        lost = {at: ends for at, ends in self._kept.items() if all(read.get(at, 0) < ends[0] for read in known)}
-        if not lost or close.rejects_cut is not None:
-            return bool(lost)
+        read = {at: max(ends.get(at, 0) for ends in known) for at in self._kept}
+        lost = {at: ends for at, ends in self._kept.items() if read[at] < ends[0]}
+        if not lost or not SettledRejects(self._pipeline, self._journal, self._kept).has_unknown(read):
+            return False
+        if close.rejects_cut is not None:
+            return True
         # Release 0.5.0 has not noted the offsets, so only times tell.
         with closing(KafkaLog(self._pipeline.kafka)) as log:
             return deleted_from(self._pipeline, log, lost, self._journal).until > close.at

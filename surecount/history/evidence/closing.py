@@ -120,7 +120,7 @@ def doubts_before_audit(facts: PeriodFacts) -> list[Doubt]:
 
 
 def _verdict(facts: PeriodFacts, audit: AuditFacts | None) -> Verdict:
-    rules = Part.of(_of_rules(facts, audit), "one set of rules has counted the period")
+    rules = Part.of(_of_rules(facts, audit), facts.rules.evidence)
     has_ids = audit is not None and audit.copies is not None
     once_evidence = "no time is in two bills" + (", and no id counts twice" if has_ids else "")
     earlier = len(facts.journal.periods)
@@ -129,7 +129,7 @@ def _verdict(facts: PeriodFacts, audit: AuditFacts | None) -> Verdict:
         input=Part.of(_of_input(facts, audit), "no witness misses a record, and the audit has checked each window"),
         rules=rules,
         once=Part.of(_of_once(facts, audit), once_evidence),
-        exact=Part.of(_of_exact(facts, rules, audit), "no row has a mark"),
+        exact=Part.of(_of_exact(facts, rules, audit), "no row is an estimate"),
         continuous=Part.of(facts.of_input.of_adjustments, continuous_evidence if earlier else "it is the first period"),
         whole=Part.of(_of_whole(facts, audit), whole.evidence(facts.rejects)),
     )
@@ -204,7 +204,11 @@ def _of_exact(facts: PeriodFacts, rules: Part, audit: AuditFacts | None) -> Iter
     unsettled: list[Span] = [period.clipped(span) for _, span in facts.journal.unsettled() if period.overlaps(span)]
     fix = partial(recount_fix, obstacle=facts.obstacle, zone=period.zone)
     cause = next((doubt for doubt in rules.doubts if doubt.code in (PARTIAL, MIXED_RULES)), None)
-    for doubt in exact.doubts(period.spans, facts.marked, unsettled, fix):
+    marked = {
+        name: {mark: rows for mark, rows in marks.items() if not facts.rules.explains_mark(name, mark)}
+        for name, marks in facts.marked.items()
+    }
+    for doubt in exact.doubts(period.spans, marked, unsettled, fix):
         if doubt.code == PARTIAL and audit is None and cause is None and facts.rules.has_changed_code:
             continue  # only the audit tells what the other code has changed
         # Other rules are the cause of that mark, so their code accepts it, and their cure removes it.

@@ -7,12 +7,11 @@ from dataclasses import replace
 from itertools import zip_longest
 
 from surecount._util.code_digests import are_different
-from surecount.engine.fields.reasons import BEYOND_HORIZON, DECODE_FAILED, EVENT_TIME_AHEAD, TRANSFORM_FAILED
 from surecount.engine.windowing import window_bounds
 from surecount.history import run_code
 from surecount.history.evidence.cures import Obstacle, recount_fix
 from surecount.history.evidence.doubts import Doubt
-from surecount.history.evidence.exact import PARTIAL
+from surecount.history.evidence.exact import PARTIAL, code_of
 from surecount.history.evidence.rules import (
     EVENT_TIME,
     SCHEMA,
@@ -43,10 +42,10 @@ _DEPLOY = f"put the jobs' code beside the pipeline file, or {_UPGRADE}"
 
 
 class PeriodRules:
-    """The rules that have counted a period. ``reasons`` are those of the rejects that it lacks.
+    """The rules that have counted a period.
 
     Other settings are a doubt at once. Other code is one unless a count by the present code shows that it changes no
-    number.
+    number. Neither is a doubt where a deploy has left them, as for a price that holds from a day on.
     """
 
     def __init__(
@@ -55,26 +54,46 @@ class PeriodRules:
         history: History,
         journal: Journal,
         period: Period,
-        reasons: Collection[str],
         obstacle: Obstacle,
     ) -> None:
         self._pipeline = pipeline
         self._history = history
         self._journal = journal
         self._period = period
-        self._reasons = reasons
         self._obstacle = obstacle
         self._code_of_jobs = code_of_jobs(history)
-        has_rejects = any(reason != BEYOND_HORIZON for reason in reasons)
-        lacking = {"has_rejects": has_rejects, "has_rejects_ahead": EVENT_TIME_AHEAD in reasons}
-        self._others = [*other_rules(pipeline, history, journal, period.spans, code=None, **lacking)]
+        others = [*other_rules(pipeline, history, journal, period.spans)]
+        self._others = [other for other in others if not other.is_left]
+        self.left = {other.span.aggregate for other in others} - {other.span.aggregate for other in self._others}
+        """The aggregates that have had other rules, all of which a deploy has left."""
+
+    def explains_mark(self, aggregate: str, mark: str) -> bool:
+        """Whether a mark of an aggregate's rows is no doubt, since the ledger or the journal tells its cause."""
+        if aggregate in self.left:  # a deploy has added it, or one of its measures, from some time on
+            return code_of(mark) == PARTIAL
+        # What the job has written, and the adjustments of its open windows, are whole only together.
+        is_restated = any(
+            span.aggregate == aggregate and self._period.overlaps(span) for _, span in self._journal.counted_open()
+        )
+        return mark == PARTIAL and is_restated and all(other.span.aggregate != aggregate for other in self._others)
+
+    @property
+    def evidence(self) -> str:
+        """What the statement says if there is no doubt."""
+        if self.left:
+            return f"a deploy has left earlier records of {', '.join(sorted(self.left))} with the rules of their time"
+        return "one set of rules has counted the period"
 
     @property
     def parts(self) -> dict[str, dict[str, str]]:
-        """The digests for the period's entry."""
+        """The digests for the period's entry. They are only of the aggregates that the present rules have counted."""
         code = self._code_here if self._code_of_jobs is None else self._code_of_jobs
         parts = Rules.of(self._pipeline, code).parts
-        return {aggregate.name: {**parts[aggregate.name]} for aggregate in self._period.aggregates}
+        return {
+            aggregate.name: {**parts[aggregate.name]}
+            for aggregate in self._period.aggregates
+            if aggregate.name not in self.left
+        }
 
     @property
     def has_changed_code(self) -> bool:
@@ -97,7 +116,7 @@ class PeriodRules:
             yield Doubt(NO_LEDGER, problem, fix)
 
     def of_recounts(self) -> Iterator[Doubt]:
-        """The windows that a recount has left out, or has counted only before their end."""
+        """The windows that a recount has left out."""
         period = self._period
         left = [(recount, period.clipped(span)) for recount, span in self._journal.left_open() if period.overlaps(span)]
         if left:
@@ -105,12 +124,6 @@ class PeriodRules:
             problem = f"{recount.id} has left out the windows of {span.aggregate} from {shown(span.begin, period.zone)}"
             fix = recount_fix([span for _, span in left], self._obstacle, period.zone)
             yield Doubt(LEFT_OPEN, f"{problem}, which were open then", fix)
-        early = [(one, period.clipped(span)) for one, span in self._journal.counted_open() if period.overlaps(span)]
-        if early:
-            recount, span = early[0]
-            problem = f"{recount.id} has counted the windows of {span.aggregate} from {shown(span.begin, period.zone)}"
-            fix = recount_fix([span for _, span in early], self._obstacle, period.zone)
-            yield Doubt(LEFT_OPEN, f"{problem} while they were open, and they are not settled", fix)
 
     def before_audit(self) -> Iterator[Doubt]:
         """The doubts that no audit can clear."""
@@ -124,7 +137,9 @@ class PeriodRules:
             if WINDOW in _parts(mixed) and REBUILD not in doubt.fix:  # a recount waits for the earlier windows, too
                 doubt = doubt._replace(fix=f"{doubt.fix}; if that leaves windows out, {REBUILD}")
             yield doubt
-        if had_other_event_time(self._pipeline, self._history, self._period.begin):
+        # The job counts each record once, whatever its time. Only a recount can move one.
+        may_have_moved = any(recount.moves is None or recount.moves.shifted for recount in self._journal.recounts)
+        if may_have_moved and had_other_event_time(self._pipeline, self._history, self._period.begin):
             yield from self._of_closed_periods()
 
     def _of_closed_periods(self) -> Iterator[Doubt]:
@@ -156,9 +171,6 @@ class PeriodRules:
         elif changed and not has_all_records:
             what = "was counted by other code, and Kafka no longer has all records to compare"
             yield self._doubt(MIXED_RULES, changed, what)
-        elif changed and not {DECODE_FAILED, TRANSFORM_FAILED}.isdisjoint(self._reasons):
-            # The audit believes such rejects, since a function may fail for a passing cause.
-            yield self._doubt(MIXED_RULES, changed, "was counted by other code, which may have failed on valid records")
         elif changed and differs(self._with_present_code()):
             yield self._doubt(MIXED_RULES, changed, "was counted by other code")
 

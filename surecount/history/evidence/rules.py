@@ -23,6 +23,7 @@ from surecount.history.versions import NO_PAST, ConfigVersion, History
 from surecount.model.config import Pipeline
 from surecount.model.config.stored import pipeline_of
 from surecount.model.spec import MAX_EVENT_TIME_MS, NEVER, Aggregate, EventTime, Field, Spec
+from surecount.model.widening import widened
 
 Parts = Mapping[str, str]
 """The digest of each part of an aggregate's rules, by its name. Each measure is a part, too, such as ``sum bytes``."""
@@ -109,23 +110,20 @@ class Rules:
             parts[f"{measure.kind} {measure.field.name}"] = _digest(measure.field)
         return parts
 
-    def since_upgrade(
-        self, earlier: Rules, name: str, *, has_rejects: bool = False, has_rejects_ahead: bool = False
-    ) -> Difference:
+    def since_upgrade(self, earlier: Rules, name: str, *, can_replay: bool = True) -> Difference:
         """How they differ for an aggregate from ``earlier`` rules of the same generation.
 
-        ``has_rejects`` says that its windows lack invalid records, which may be valid now. ``has_rejects_ahead``
-        says that some of these were too far ahead. Without such records, a longer ``max_ahead`` changes no number.
+        What only accepts more records is no difference if one ``can_replay`` the rejects of the earlier rules.
         """
-        if not has_rejects_ahead:
-            earlier = earlier._accepting_as_far_ahead(self)
-        difference = compare(earlier.parts.get(name), self.parts[name])
+        difference = compare((earlier._widened(self) if can_replay else earlier).parts.get(name), self.parts[name])
         changed = [part for part in difference.changed if part in _MIXING]
         # A measure that has changed is a new one, which the earlier rules lacked.
         added = [part for part in difference.names if part not in (*_MIXING, *_FROM_NOW_ON)]
-        if has_rejects and name in earlier.parts and _may_accept_more(earlier.spec, self.spec, name):
-            changed.append(OTHER_FIELDS)
         return Difference(tuple(changed), tuple(added))
+
+    def _widened(self, later: Rules) -> Rules:
+        spec = widened(self.spec, later.spec)
+        return self if spec == self.spec else replace(self, spec=spec)
 
     def _accepting_as_far_ahead(self, later: Rules) -> Rules:
         if self.spec.max_ahead_ms >= later.spec.max_ahead_ms:
@@ -178,7 +176,8 @@ class Counting(NamedTuple):
     """The numbers of ``span`` may have records that a job or a recount has counted by ``rules``.
 
     ``until_ms`` is the time of the upgrade that has ended these rules, or None. Unless the counting
-    ``is_recorded``, a job without a run ledger has done it, and its ``rules`` are assumed.
+    ``is_recorded``, a job without a run ledger has done it, and its ``rules`` are assumed. One ``can_replay`` what a
+    job has rejected, but not what a recount has.
     """
 
     span: Span
@@ -186,6 +185,7 @@ class Counting(NamedTuple):
     until_ms: int | None
     is_behind_ingest: bool = False
     is_recorded: bool = True
+    can_replay: bool = True
 
 
 def countings(pipeline: Pipeline, history: History, journal: Journal, spans: Sequence[Span]) -> Iterator[Counting]:
@@ -219,19 +219,36 @@ def _of_recounts(pipeline: Pipeline, history: History, journal: Journal, spans: 
         stored = pipeline_of(recount.config, recount.zones, pipeline, recount.id)
         rules = Rules.of(stored, recount.code or of_job.code)
         upgrades = [version.began_ms for version in versions if version.began_ms and version.began_ms > recount.at]
+        rejecting = [one for one in journal.recounts[: number + 1] if _may_have_rejected(one)]
         for span in own:
-            yield Counting(span, rules, max(upgrades, default=None))
+            can_replay = not any(_shared(one.spans, span) for one in rejecting)
+            yield Counting(span, rules, max(upgrades, default=None), can_replay=can_replay)
+
+
+def _may_have_rejected(recount: Recount) -> bool:
+    return recount.moves is None or recount.moves.rejected + recount.moves.exposed > 0
 
 
 class OtherRules(NamedTuple):
     """The windows of ``span`` may have records that were counted before the upgrade at ``until_ms``; None if it is due.
 
-    ``difference`` says how the present rules differ from those.
+    ``difference`` says how the present rules differ from those. ``deployed_ms`` is when the last deploy has ended.
     """
 
     span: Span
     until_ms: int | None
     difference: Difference
+    deployed_ms: int | None = None
+
+    @property
+    def may_be_left(self) -> bool:
+        """Whether each record counts once, by known rules. Earlier windows may overlap the present ones."""
+        return self.until_ms is not None and {WINDOW, UNRECORDED}.isdisjoint(self.difference.changed)
+
+    @property
+    def is_left(self) -> bool:
+        """Whether a deploy has followed the upgrade, and has left these windows as they are."""
+        return self.may_be_left and self.deployed_ms is not None and (self.until_ms or 0) <= self.deployed_ms
 
     @property
     def is_partial(self) -> bool:
@@ -245,30 +262,23 @@ class OtherRules(NamedTuple):
 
 
 def other_rules(
-    pipeline: Pipeline,
-    history: History,
-    journal: Journal,
-    spans: Sequence[Span],
-    *,
-    has_rejects: bool = False,
-    has_rejects_ahead: bool = False,
-    code: str | None = None,
+    pipeline: Pipeline, history: History, journal: Journal, spans: Sequence[Span], *, code: str | None = None
 ) -> Iterator[OtherRules]:
     """Yield the parts of ``spans`` that were counted by other rules than ``pipeline`` has, and not recounted since.
 
-    ``has_rejects`` says that they lack invalid records, and ``has_rejects_ahead`` that some were too far ahead. The
-    present ``code`` is by default that of the newest run.
+    The present ``code`` is by default that of the newest run.
     """
     code = code_of_jobs(history) if code is None else code
     present = {behind: Rules.of(pipeline, code or "", behind_ingest=behind) for behind in (False, True)}
-    for span, rules, until_ms, is_behind_ingest, is_recorded in countings(pipeline, history, journal, spans):
-        difference = present[is_behind_ingest].since_upgrade(
-            rules, span.aggregate, has_rejects=has_rejects, has_rejects_ahead=has_rejects_ahead
-        )
+    deployed_ms = history.get("aggregate", NO_PAST).deployed_ms
+    for span, rules, until_ms, is_behind_ingest, is_recorded, can_replay in countings(
+        pipeline, history, journal, spans
+    ):
+        difference = present[is_behind_ingest].since_upgrade(rules, span.aggregate, can_replay=can_replay)
         if not is_recorded:
             difference = difference._replace(changed=(*difference.changed, UNRECORDED))
         if difference.names:
-            yield OtherRules(span, until_ms, difference)
+            yield OtherRules(span, until_ms, difference, deployed_ms)
 
 
 def had_other_event_time(pipeline: Pipeline, history: History, since_ms: int) -> bool:
@@ -382,15 +392,6 @@ def _not_recounted(spans: list[Span], recounts: Sequence[Recount]) -> list[Span]
     for done in (span for recount in recounts for span in recount.spans):
         spans = [rest for span in spans for rest in without(span, done)]
     return spans
-
-
-def _may_accept_more(was: Spec, now: Spec, name: str) -> bool:
-    """Whether an aggregate may now get records that were rejected for a field of another one."""
-    for other in was.aggregates:
-        covering = [one for one in now.aggregates if one.name == name or {*one.where} <= {*other.where}]
-        if other.name != name and _fields([other]) - _fields(covering):
-            return True
-    return False
 
 
 def _fields(aggregates: Sequence[Aggregate]) -> set[Field]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
+from types import MappingProxyType
 from typing import Any, NamedTuple
 
 from surecount._util.wording import agreeing, plural
@@ -24,8 +25,9 @@ class PeriodRejects(NamedTuple):
 
     - ``open``: their numbers by reason. ``too_old`` has the windows of those that were rejected for their age.
     - ``dismissed``: for each entry that has written some off, its JSON object in the statement.
-    - ``deleted_until``: Kafka may have deleted rejects that were written until then, in ms since 1970. 0 if none.
+    - ``deleted_until``: Kafka may have deleted open rejects that were written until then, in ms since 1970. 0 if none.
     - ``age_limit_ms``: the least age at which deduplication has rejected an event. None without deduplication.
+    - ``undated``: further open ones, by reason. They came after the period began, and have no believable time.
     """
 
     open: Counter[str]
@@ -33,6 +35,7 @@ class PeriodRejects(NamedTuple):
     dismissed: Sequence[Mapping[str, Any]]
     deleted_until: int
     age_limit_ms: int | None
+    undated: Mapping[str, int] = MappingProxyType({})
 
     @property
     def dismissed_reasons(self) -> Counter[str]:
@@ -62,6 +65,16 @@ def of_open(period: Period, rejects: PeriodRejects, obstacle: Obstacle) -> Itera
         fix = (
             f"`surecount rejects list PIPELINE {times}` shows them; if they are usage, let the rules accept them, "
             f"and {count}; if they are not to be billed, run `{dismiss}`"
+        )
+        yield Doubt(OPEN_REJECTS, problem, fix)
+    if number := sum(rejects.undated.values()):
+        problem = (
+            f"{plural(number, 'open rejects')} may be usage of the period, for lack of a believable event time: "
+            f"{_listed(rejects.undated)}"
+        )
+        fix = (
+            f"`surecount rejects list PIPELINE {times}` shows them; if they are usage, send them again with the right "
+            f"time, or let the rules read it and deploy; write off what is left with `{dismiss}`"
         )
         yield Doubt(OPEN_REJECTS, problem, fix)
 

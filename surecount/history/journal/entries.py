@@ -26,6 +26,11 @@ _VERDICT_MEMBERS = ("verdict", "rejects_cut")
 _OPEN_VERSION = 5
 """The version of a recount that has counted open windows."""
 _OPEN_MEMBERS = ("open", "open_starts")
+_MOVES_VERSION = 6
+"""The version of a recount with ``moves``, of a replay, and of an entry with ``settled_rejects``."""
+_MOVES_MEMBERS = ("moves", "consent", "settled_rejects", "ends")
+TAKES_OUT, REVIVES = "takes_out", "revives"
+"""The codes with which somebody accepts the moves of a recount."""
 _DIGEST_BITS = 256
 OF_BYTES = "b:"
 """Begins the digest of a fingerprint, unless 0.4.0 has written it. An entry with such a digest has version 3."""
@@ -136,6 +141,34 @@ class _Entry:
         return f"{self.kind}-{self.number}"
 
 
+@dataclass(frozen=True)
+class MoveCounts:
+    """The numbers of the records whose account a recount has changed.
+
+    - ``rejected``, ``filtered``: they had counted. ``emptied``: they count, but a key or a measured field is null.
+    - ``revived``: they were dismissed rejects, and count now.
+    - ``shifted``: their event times have moved into or out of its windows.
+    - ``exposed``: they were filtered, and are rejected now. These and the ``rejected`` ones have got a reject.
+    - ``taken_in``: they count now, and did not. It is 0 only if there are none, but no exact number.
+    """
+
+    rejected: int = 0
+    filtered: int = 0
+    emptied: int = 0
+    revived: int = 0
+    shifted: int = 0
+    exposed: int = 0
+    taken_in: int = 0
+
+
+class Settled(NamedTuple):
+    """In a partition of the rejects topic, no reject from ``begin`` to before ``end`` was open."""
+
+    partition: int
+    begin: int
+    end: int
+
+
 @dataclass(frozen=True, kw_only=True)
 class Recount(_Entry):
     """A range of time was counted again.
@@ -147,6 +180,7 @@ class Recount(_Entry):
     - ``config``, ``zones``: the pipeline that it counted by, as in the run ledger.
     - ``code``: the digest of the user's code and files, if there are any.
     - ``adjustments``: all that it wrote. ``counts``: the sum of their counts, by aggregate.
+    - ``moves``: None up to release 0.6.0, which did not look. ``consent``: the codes that they have needed.
     """
 
     kind: Literal["recount"] = "recount"
@@ -162,6 +196,8 @@ class Recount(_Entry):
     adjustments: Digest = Digest()
     counts: dict[str, int] = field(default_factory=dict)
     code: str = ""
+    moves: MoveCounts | None = None
+    consent: tuple[str, ...] = ()
 
     def was_open(self, aggregate: str, start: int) -> bool:
         """Whether it has counted a window before its end."""
@@ -224,7 +260,7 @@ class Close(_Entry):
     - ``accepted``: the codes of refusals that were overridden.
     - ``rules``: by aggregate, the digests of the parts of its rules.
     - ``verdict``: its six parts, each with evidence or doubts. Releases up to 0.5.0 have stored none.
-    - ``rejects_cut``: the verdict covers the rejects before its ``outputs``.
+    - ``rejects_cut``: the verdict covers the rejects before its ``outputs``. ``settled_rejects`` are in that topic.
     """
 
     kind: Literal["close"] = "close"
@@ -243,6 +279,7 @@ class Close(_Entry):
     rules: dict[str, dict[str, str]] = field(default_factory=dict, repr=False)
     verdict: dict[str, Any] = field(default_factory=dict, repr=False)
     rejects_cut: Cut | None = None
+    settled_rejects: tuple[Settled, ...] = ()
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -331,10 +368,12 @@ class Dismiss(OfRejects):
     """Open rejects were written off. ``note`` is the operator's text.
 
     ``deleted_of`` names closed periods. Their rejects before ``cut.outputs`` are written off, also deleted ones.
+    ``settled_rejects`` are stretches without an open reject, once this entry is written.
     """
 
     kind: Literal["dismiss"] = "dismiss"
     deleted_of: tuple[str, ...] = ()
+    settled_rejects: tuple[Settled, ...] = ()
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -344,7 +383,16 @@ class Withhold(OfRejects):
     kind: Literal["withhold"] = "withhold"
 
 
-Entry = Recount | Void | Close | Rebuild | Dismiss | Withhold
+@dataclass(frozen=True, kw_only=True)
+class Replay(OfRejects):
+    """A replay has sent rejects to the raw topics. By reason, ``ends`` has partitions of the rejects topic, each with
+    the first offset that it has not passed."""
+
+    kind: Literal["replay"] = "replay"
+    ends: dict[str, tuple[tuple[int, int], ...]]
+
+
+Entry = Recount | Void | Close | Rebuild | Dismiss | Withhold | Replay
 Stored = Close | Restated
 """What has rows in the topic of periods."""
 
@@ -370,13 +418,16 @@ def encode(entry: Entry) -> bytes:
 def _format_of(entry: Entry) -> tuple[int, set[str]]:
     """The lowest version that can hold an entry, and the members that this version lacks."""
     empty = {name for name in _EVIDENCE_MEMBERS if not getattr(entry, name, None)}
+    if any(getattr(entry, name, None) for name in _MOVES_MEMBERS):
+        return _MOVES_VERSION, empty
+    empty |= {*_MOVES_MEMBERS}
     if isinstance(entry, Recount) and entry.open:
         return _OPEN_VERSION, empty
     if isinstance(entry, OfRejects) or (isinstance(entry, Close) and entry.verdict):
         return _VERDICT_VERSION, empty
     later = {*_VERDICT_MEMBERS, *_OPEN_MEMBERS, *empty}
     has_new_digests = isinstance(entry, Void) and any(one.digest.startswith(OF_BYTES) for one in entry.fingerprints)
-    if len(empty) < len(_EVIDENCE_MEMBERS) or has_new_digests:
+    if not empty.issuperset(_EVIDENCE_MEMBERS) or has_new_digests:
         return _EVIDENCE_VERSION, later
     has_sections = isinstance(entry, Close) and "sections" in entry.parts
     if entry.generation > 1 or has_sections or (isinstance(entry, Void) and entry.fingerprints):
@@ -386,5 +437,5 @@ def _format_of(entry: Entry) -> tuple[int, set[str]]:
 
 def decode(value: bytes, what: str) -> Entry:
     """Read an entry. Raises ValueError, and NewerFormatError that names it as ``what``."""
-    version_of(orjson.loads(value), _OPEN_VERSION, what)
+    version_of(orjson.loads(value), _MOVES_VERSION, what)
     return _adapter().validate_json(value)

@@ -71,7 +71,7 @@ class Journal:
 
     @cached_property
     def of_rejects(self) -> tuple[OfRejects, ...]:
-        """The entries that have dismissed or withheld rejects, in any generation."""
+        """The entries that have dismissed, withheld or replayed rejects, in any generation."""
         return tuple(entry for entry in self.entries if isinstance(entry, OfRejects))
 
     @cached_property

@@ -212,5 +212,6 @@ def check_closed(pipeline: Pipeline, period: Period, closed_until: int) -> None:
         f"period {period.name} has open windows: {', '.join(firsts)}",
         f"the last one closes when the watermark passes {end}: when the running job has read events of {due} or later"
         f"{passing} in each partition, or the partitions have been idle for long enough (source.idle_after = "
-        f"{format_duration(pipeline.source.idle_after)})",
+        f"{format_duration(pipeline.source.idle_after)}); rejected records close no window, so if such events were "
+        "sent, see `surecount rejects count PIPELINE`",
     )

@@ -74,11 +74,12 @@ from surecount.operate.amend import close_candidate, close_findings, recount_pla
 from surecount.operate.amend.close_candidate import Candidate, Followed
 from surecount.operate.amend.close_gaps import GapSearch
 from surecount.operate.amend.close_recounts import Recounter, due_recounts
-from surecount.operate.amend.close_rejects import period_rejects
+from surecount.operate.amend.close_rejects import period_rejects, with_settled_rejects
 from surecount.operate.amend.period_outputs import read_rows
 from surecount.operate.amend.period_rows import FromView, from_view
 from surecount.operate.amend.recount_range import kept_from
 from surecount.operate.amend.void import Voiding
+from surecount.operate.amend.void_windows import marked_by_recounts
 from surecount.operate.amend.weights import Weights
 
 _FOLLOW_S = 60.0
@@ -209,7 +210,7 @@ class Closer:
             self.on_step("settling recounts")
             self.recount_with.settle(due, self.timeout_s, self.on_note)
             journal = read_journal(self.pipeline)
-        if not journal.voids:
+        if not (journal.voids or any(map(period.overlaps, marked_by_recounts(journal)))):
             return journal
         self.on_step("settling voids")
         Voiding(self.pipeline, self.flink, self.history, self.timeout_s, on_note=self.on_note).settle()
@@ -243,7 +244,6 @@ class Closer:
         of_gaps = [*gaps.doubts(period)]
         self.on_step("reading rejects")
         rejects = rejects_of(period)
-        reasons = rejects.open + rejects.dismissed_reasons
         return PeriodFacts(
             period=period,
             journal=journal,
@@ -252,7 +252,7 @@ class Closer:
             view_gap=close_candidate.view_gap(view),
             has_rows=any(totals.rows for totals in draft.totals.values()),
             of_gaps=of_gaps,
-            rules=PeriodRules(self.pipeline, self.history, journal, period, reasons, obstacle),
+            rules=PeriodRules(self.pipeline, self.history, journal, period, obstacle),
             marked={name: totals.marked for name, totals in draft.totals.items()},
             rejects=rejects,
             obstacle=obstacle,
@@ -379,6 +379,7 @@ class Closer:
     def _write(self, journal: Journal, entry: Close, draft: Draft) -> Close:
         """The parts come first: the entry alone decides whether the period exists."""
         self.on_step("writing the statement")
+        entry = with_settled_rejects(self.pipeline, journal, self.history, entry)
         with draft.text(self.pipeline.name, entry) as (text, digest):
             parts = write_statement(self.pipeline, text, digest) | draft.index.to_parts()
         entry = replace(entry, digest=digest, parts=parts)

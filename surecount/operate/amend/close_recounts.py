@@ -1,7 +1,7 @@
 """Before a close, run the recounts that need nobody's consent.
 
-One settles the windows that a recount has counted while they were open. So a bill rests on closed windows alone,
-whatever the first recount has written. The other removes the marks of a change of code that has changed no number.
+One settles the windows that a recount has counted while they were open, which removes their marks. The other removes
+the marks of a change of code that has changed no number.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ def due_recounts(pipeline: Pipeline, history: History, journal: Journal, period:
             due[Due(own.begin, own.end, reason, may_change_numbers=True)].append(span.aggregate)
     for span in period.spans:
         others = [*other_rules(pipeline, history, journal, [span])]
-        if others and all(other.is_code_only for other in others):
+        if others and all(other.is_code_only and not other.is_left for other in others):
             due[Due(span.begin, span.end, _SAME_NUMBERS, may_change_numbers=False)].append(span.aggregate)
     return due
 
@@ -73,7 +73,7 @@ class Recounter:
     flink: str | None
 
     def settle(self, due: Mapping[Due, Sequence[str]], timeout_s: float, on_note: Callable[[str], object]) -> None:
-        """Recount closed windows. A refusal is only a note: the verdict then has the doubt, with its cure."""
+        """Recount closed windows. A refusal is only a note: a mark that stays is a doubt, with its cure."""
         for (begin, end, reason, may_change_numbers), names in due.items():
             options = Options(to_rfc3339(begin), to_rfc3339(end), reason, names, timeout_s=timeout_s)
             observer = Observer(on_note) if may_change_numbers else _OnlyMarks()

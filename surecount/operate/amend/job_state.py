@@ -32,7 +32,7 @@ from surecount.history.scope import Scope, since
 from surecount.history.versions import History
 from surecount.model.config import Pipeline
 from surecount.operate.amend.recount_differences import Row
-from surecount.operate.amend.recount_rejects import rejects_in
+from surecount.operate.amend.recount_rejects import rejects_of_jobs
 from surecount.operate.amend.totals import Cell, in_spans
 
 _EVENTS_AT_ONCE = 200_000
@@ -69,7 +69,7 @@ class JobState:
     def _events(self, cut: Cut, begins: Offsets, scope: Scope | None) -> Iterator[Event]:
         pipeline = self._pipeline
         # A record may be valid, and still have a reject: it was too large, or a function has failed for a moment.
-        rejects = rejects_in(pipeline, scope, self._on_progress)
+        rejects = rejects_of_jobs(pipeline, scope, self._on_progress)
         rejected: set[Position] = {reject.read_at or reject.stated_origin[1:] for reject in rejects}
         with closing(KafkaLog(pipeline.kafka)) as log:
             fates = CommittedFates(log, pipeline, offsets(cut.inputs)) if pipeline.is_inline else None

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from contextlib import closing
 from dataclasses import asdict, dataclass, field, replace
 from functools import partial
+from itertools import chain
 from pathlib import Path
 from typing import Any
 
@@ -14,16 +16,19 @@ from surecount._util.sorting import Sorted
 from surecount.answers.explain.taken_in import taken_in
 from surecount.answers.view import places
 from surecount.answers.view.memory import memories_of
+from surecount.cluster.flink.code import users_code
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.kafka import topics
 from surecount.cluster.kafka.patterns import resolved
 from surecount.cluster.kafka.ranges import Ranges
+from surecount.cluster.kafka.transactional_producer import Record
 from surecount.errors import SurecountError
 from surecount.history.cuts.aligned_cut import take_cut
 from surecount.history.defaults import continuing
+from surecount.history.evidence.doubts import Doubt
 from surecount.history.evidence.input.lost_books import check_may_amend
 from surecount.history.evidence.rules import other_rules
-from surecount.history.journal.entries import Cut, Origin, Recount, Span, encode, positions
+from surecount.history.journal.entries import Cut, MoveCounts, Origin, Recount, Span, encode, positions
 from surecount.history.journal.log import Journal, without
 from surecount.history.journal.reading import end_of_journal, read_journal
 from surecount.history.journal.writing import OvertakenError, append, retried
@@ -32,9 +37,9 @@ from surecount.history.log import KafkaLog, Offsets
 from surecount.history.partitions import between
 from surecount.history.periods.bounds import zone_of
 from surecount.history.retired import with_retired
-from surecount.history.runs import read_runs
+from surecount.history.runs import read_runs, reads_other_topics
 from surecount.history.scope import Scope, since
-from surecount.history.versions import NO_PAST
+from surecount.history.versions import NO_PAST, ConfigVersion
 from surecount.history.zones import rules_in
 from surecount.model.config import Pipeline
 from surecount.model.config.kept_rules import following
@@ -49,8 +54,12 @@ from surecount.operate.amend import (
 )
 from surecount.operate.amend.adjustments import Adjustments
 from surecount.operate.amend.job_state import JobState, UnlistedError
+from surecount.operate.amend.moves import consent
+from surecount.operate.amend.moves.new_rejects import NewRejects
+from surecount.operate.amend.moves.summary import Moves
 from surecount.operate.amend.recount_differences import Comparison, OpenWindows, Row, compare
 from surecount.operate.amend.recount_input import Input, without_needless
+from surecount.operate.amend.recount_moves import RecountMoves
 from surecount.operate.amend.recount_plan import Plan
 from surecount.operate.amend.recount_range import ranges
 from surecount.operate.amend.replays import check_no_replay
@@ -68,7 +77,8 @@ class Options:
 
     With ``trust_timestamps``, deleted records are taken to be no newer than the first records that remain.
     ``timeout_s`` limits the wait for the running jobs to commit what they have to read. ``is_rebuilding`` says
-    that the generation is not yet the current one. With ``lists_all``, the outcome has all differences.
+    that the generation is not yet the current one. With ``lists_all``, the outcome has all differences. ``accept`` has
+    the codes of the moves that are consented to.
     """
 
     since: str
@@ -82,8 +92,11 @@ class Options:
     timeout_s: float = 120.0
     is_rebuilding: bool = False
     lists_all: bool = False
+    accept: Collection[str] = ()
     precedes_upgrade: bool = False
-    """Whether the caller of a dry run knows that the jobs have other rules."""
+    """Whether a dry run decides on a deploy. The jobs may then have other rules, and it refuses like a real one."""
+    names_time: Callable[[int], str] | None = None
+    """Words the ``--from`` that a refusal offers, if the command has its own words."""
 
 
 @dataclass(frozen=True)
@@ -96,6 +109,7 @@ class Recounted:
     notes: tuple[str, ...] = ()
     dry_run: bool = False
     id: str | None = None
+    moves: Moves = field(default_factory=Moves)
 
     @property
     def adjustments(self) -> int:
@@ -110,6 +124,7 @@ class Recounted:
             "dry_run": self.dry_run,
             **self.plan.to_dict(),
             "records": self.tally and asdict(self.tally),
+            "moves": self.moves.to_list(),
             "adjustments": self.adjustments,
             "aggregates": [{"aggregate": name, **one.to_dict()} for name, one in changes.items()],
             "differences": [row.to_dict() for one in changes.values() for row in one.first],
@@ -168,6 +183,8 @@ def recount(
 def check_options(pipeline: Pipeline, options: Options) -> None:
     """Raise SurecountError for wrong usage."""
     check_reason(options.reason, "say why the numbers change")
+    if unknown := [code for code in options.accept if code not in consent.CODES]:
+        raise SurecountError(f"--accept {unknown[0]}: no such code", f"a recount has {', '.join(consent.CODES)}")
     ranges(pipeline, options.since, options.until, options.aggregates, options.zone)
 
 
@@ -192,7 +209,9 @@ class _Attempt:
                 self._note(f"{message}: a recount needs `surecount upgrade` first")
         # The windows have the bounds that the job gives them, whatever tzdata is installed here.
         self._zones = rules_in(self._runs.aggregate[-1], pipeline)
-        self._as_written = pipeline = with_retired(continuing(pipeline, self._runs.reading), flink, self._note)
+        pipeline = continuing(pipeline, self._runs.reading)
+        pipeline = with_retired(pipeline, flink, self._note, precedes_upgrade=options.precedes_upgrade)
+        self._as_written = pipeline
         self._pipeline = resolved(following(pipeline, self._zones))
         self._history = history(pipeline, flink)
         self._limits = recount_limits.limits(self._pipeline, self._runs.aggregate[-1].limits, self._note)
@@ -213,8 +232,9 @@ class _Attempt:
         asked = ranges(pipeline, options.since, options.until, options.aggregates, options.zone)
         self._to.step("waiting for a checkpoint")
         cut = take_cut(
-            pipeline, Weights, flink=self._flink, history=self._history, spans=[one.span for one in asked],
-            timeout_s=options.timeout_s, on_note=self._to.note, on_wait=self._to.step,
+            self._with_topics_of_job(), Weights, flink=self._flink, history=self._history,
+            spans=[one.span for one in asked], timeout_s=options.timeout_s, on_note=self._to.note,
+            on_wait=self._to.step,
         )  # fmt: skip
         # A restored job shows no watermark until its next record, but an entry may know which windows have closed.
         known = [entry.cut.closed_until for entry in self._journal.own if self._runs.keep_closed_since(entry.at)]
@@ -235,6 +255,14 @@ class _Attempt:
         assert found is not None
         return found
 
+    def _with_topics_of_job(self) -> Pipeline:
+        """Before an upgrade, the job will never catch up with a topic that only the file has."""
+        pipeline = self._pipeline
+        was = self._runs.reading[-1].pipeline(pipeline)
+        if not reads_other_topics(self._as_written, pipeline.reading_job, was):
+            return pipeline
+        return resolved(with_retired(was, self._flink))
+
     def _finish(self, plan: Plan, raw: Input) -> Recounted | None:
         """Count, compare and commit. Returns None if a difference may come from records that were not read."""
         pipeline, options, head = self._pipeline, self._options, self._journal.next_head()
@@ -247,23 +275,35 @@ class _Attempt:
         )
         self._to.step("looking for replayed rejects")
         replayed = recount_rejects.replayed_originals(pipeline, read, self._to.progress, scope)
-        counted = self._count(plan, raw, replayed, scope)
-        with Adjustments(pipeline, f"recount-{head['number']}", options.reason, plan.cut) as adjustments:
-            comparison = self._compare(plan, raw, scope, counted, adjustments)
+        search = self._search(plan, raw, scope, replayed)
+        entry_id, limit = f"recount-{head['number']}", self._limits.get(pipeline.topics.rejects)
+        with (
+            closing(NewRejects(pipeline, entry_id, limit)) as new_rejects,
+            Adjustments(pipeline, entry_id, options.reason, plan.cut) as adjustments,
+        ):
+            # The moves come first, so that a refusal need not wait for the job.
+            moves = self._moves(search, new_rejects) if search.has_other_rules else Moves()
+            counted = self._count(plan, raw, replayed, scope)
+            comparison = self._compare(plan, raw, scope, counted, adjustments, moves)
             if why := self._why_read_all(plan, raw, comparison):
                 self._note(f"counting again from the first offsets: {why}")
                 return None
             self._check_doubts(raw, comparison)
-            rejects = recount_rejects.rejects_in(pipeline, scope, self._to.progress)
+            if not search.has_other_rules and search.may_hide_moves(comparison, counted.tally):
+                moves = self._moves(search, new_rejects)
+            self._check_consent(unseen := [*search.doubts_of_lost_code(comparison)])
+            rejects = chain(recount_rejects.rejects_in(pipeline, scope, self._to.progress), new_rejects.rejects())
             if note := recount_failures.check(counted, rejects, self._history, is_lowered=bool(comparison.lowered)):
                 self._note(note)
-            found = Recounted(plan, comparison, counted.tally, tuple(self._notes), options.dry_run)
+            found = Recounted(plan, comparison, counted.tally, tuple(self._notes), options.dry_run, moves=moves)
             self._to.counted(found)
+            needed = sorted({doubt.code for doubt in (*search.doubts(moves), *unseen)})
             entry = Recount(
                 **head, cut=plan.cut, reason=options.reason, spans=plan.spans, left_open=plan.left_open,
                 open=plan.open, open_starts=adjustments.open_starts,
                 begins=positions(raw.begins.items()), replayed=replayed, config=config_of(pipeline), zones=self._zones,
                 adjustments=adjustments.digest, counts=adjustments.counts, code=self._runs.aggregate[-1].code.digest,
+                moves=moves.counts(comparison.raises), consent=tuple(needed),
             )  # fmt: skip
             if options.dry_run or not (
                 found.adjustments or tells_more(self._journal, entry, partial(self._is_asked_for, plan))
@@ -273,11 +313,36 @@ class _Attempt:
             has_markers = self._mark_taken_in(plan, read, adjustments)
             self._to.step("writing")
             entry = replace(entry, at=self._journal.next_head()["at"])
-            needed = {at: first for at, first in raw.indexed.items() if first < raw.ends[at]}
-            self._commit(entry, adjustments, partial(self._check_again, plan, needed))
+            begins = {at: first for at, first in raw.indexed.items() if first < raw.ends[at]}
+            self._commit(entry, _Records(adjustments, new_rejects), partial(self._check_again, plan, begins))
         if has_markers:
             self._wait_for_markers()
         return replace(found, id=entry.id, notes=tuple(self._notes))
+
+    def _search(self, plan: Plan, raw: Input, scope: Scope | None, replayed: tuple[Origin, ...]) -> RecountMoves:
+        pipeline, options = self._pipeline, self._options
+        result_limit = ConfigVersion(pipeline, limits=self._limits).limit_of(
+            pipeline.topics.results, pipeline.topics.corrections
+        )
+        return RecountMoves(
+            pipeline=pipeline, code=users_code(self._file, pipeline).digest, history=self._history,
+            journal=self._journal, plan=plan, raw=raw, scope=scope, replayed=replayed, result_limit=result_limit,
+            timeout_s=options.timeout_s, on_progress=self._to.progress, names_time=options.names_time,
+        )  # fmt: skip
+
+    def _moves(self, search: RecountMoves, new_rejects: NewRejects) -> Moves:
+        self._to.step("looking for records that change their account")
+        moves = search.find(new_rejects)
+        self._check_consent(search.doubts(moves))
+        return moves
+
+    def _check_consent(self, doubts: list[Doubt]) -> None:
+        options = self._options
+        if not options.dry_run or options.precedes_upgrade:
+            consent.check(doubts, options.accept)
+        for doubt in doubts:
+            if doubt.code not in options.accept:
+                self._note(f"this recount needs --accept {doubt.code}")
 
     def _why_read_all(self, plan: Plan, raw: Input, comparison: Comparison) -> str | None:
         if comparison.lowered and raw.may_skip_records:
@@ -306,7 +371,13 @@ class _Attempt:
         )  # fmt: skip
 
     def _compare(
-        self, plan: Plan, raw: Input, scope: Scope | None, counted: counting.Counted, adjustments: Adjustments
+        self,
+        plan: Plan,
+        raw: Input,
+        scope: Scope | None,
+        counted: counting.Counted,
+        adjustments: Adjustments,
+        moves: Moves,
     ) -> Comparison:
         self._to.step("comparing")
         pipeline = self._pipeline
@@ -325,14 +396,10 @@ class _Attempt:
                 adjustments,
                 moved(self._journal, plan.cut),
                 lists_all=self._options.lists_all,
-                open_windows=OpenWindows(plan.open, held, self._mixed(plan)),
+                open_windows=OpenWindows(plan.open, held, moves.is_touched),
             )
         recount_plan.check_outputs(pipeline, plan.spans, plan.cut, self._journal, self._history)
         return comparison
-
-    def _mixed(self, plan: Plan) -> list[Span]:
-        """The open windows that the job may have counted by other rules, whatever a recount has adjusted since."""
-        return [other.span for other in other_rules(self._pipeline, self._history, Journal(), plan.open)]
 
     def _check_doubts(self, raw: Input, comparison: Comparison) -> None:
         doubt = max(raw.doubts, key=lambda one: one.until, default=None)
@@ -387,12 +454,12 @@ class _Attempt:
             message = f"the jobs or the files have changed during the recount ({'; '.join(changes)})"
             raise SurecountError(f"{message}; nothing was written", "run the command again", exit_code=1)
 
-    def _commit(self, entry: Recount, adjustments: Adjustments, check: Callable[[], object]) -> None:
+    def _commit(self, entry: Recount, records: _Records, check: Callable[[], object]) -> None:
         """Append the entry. A command that has only ended the transaction, and changed nothing, costs no new count."""
         pipeline, seen = self._pipeline, self._journal
         for attempt in range(1, _COMMITS + 1):
             try:
-                return append(pipeline, seen, entry, adjustments, check=check, on_produced=self._to.produced)
+                return append(pipeline, seen, entry, records, check=check, on_produced=self._to.produced)
             except OvertakenError:
                 clock.sleep(random.uniform(0, attempt))
                 newer = read_journal(pipeline).entries[len(seen.entries) :]
@@ -402,6 +469,17 @@ class _Attempt:
                     raise
                 check_no_replay(pipeline, entry.cut)
         return None
+
+
+@dataclass(frozen=True)
+class _Records:
+    """All that a recount commits with its entry. A repeated transaction reads them again."""
+
+    adjustments: Adjustments
+    rejects: NewRejects
+
+    def __iter__(self) -> Iterator[Record]:
+        return chain(self.adjustments, self.rejects)
 
 
 def moved(journal: Journal, cut: Cut) -> set[str]:
@@ -423,6 +501,8 @@ def _counted_again(journal: Journal, entry: Recount) -> Iterator[Span]:
 
 def tells_more(journal: Journal, entry: Recount, has_rejects: Callable[[], bool]) -> bool:
     """Whether an entry without adjustments still changes something: what is left to do, a replay, or a close."""
+    if entry.moves not in (None, MoveCounts()):
+        return True
     after = replace(journal, entries=(*journal.entries, entry))
     if after.unsettled() != journal.unsettled():
         return True

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import reduce
 from heapq import merge
@@ -27,13 +27,17 @@ Row = tuple[str, int, int, bytes, bytes]
 
 @dataclass(frozen=True)
 class Difference:
-    """A key and window that is adjusted. ``change`` has the differences of count, sums and averages."""
+    """A key and window that is adjusted. ``change`` has the differences of count, sums and averages.
+
+    Unless a number ``has_moved``, the adjustment only sets or removes a mark.
+    """
 
     cell: Cell
     before: Total
     after: Total
     change: Total
     is_open: bool = False
+    has_moved: bool = True
 
     def to_dict(self) -> dict[str, Any]:
         """As JSON."""
@@ -44,16 +48,27 @@ class Difference:
 
 @dataclass
 class Changes:
-    """The differences of one aggregate: how many keys and windows were compared and differ, and by how much in all."""
+    """The differences of one aggregate: how many keys and windows were compared, and by how much they differ in all.
+
+    Of its ``adjustments``, ``moved`` change a number. The others only set or remove a mark. With
+    ``has_unsettled``, some mark a measure of an open window, which needs the window's records again after its end.
+    """
 
     change: Total
     compared: int = 0
     adjustments: int = 0
     first: list[Difference] = field(default_factory=list)
+    moved: int = 0
+    has_unsettled: bool = False
 
     def to_dict(self) -> dict[str, Any]:
         """As JSON, without the rows."""
-        return {"compared": self.compared, "adjustments": self.adjustments, **self.change.differences()}
+        return {
+            "compared": self.compared,
+            "adjustments": self.adjustments,
+            "moved": self.moved,
+            **self.change.differences(),
+        }
 
 
 @dataclass
@@ -61,13 +76,13 @@ class Comparison:
     """The changes by aggregate.
 
     ``lowered`` has, by aggregate, the first cell whose difference a missing record could explain. Unless it
-    ``changes_numbers``, the adjustments only remove the mark ``partial``. It ``raises`` if a count grows.
+    ``changes_numbers``, the adjustments only remove the mark ``partial``. It ``raises`` counts by so many records.
     """
 
     aggregates: dict[str, Changes]
     lowered: dict[str, Cell] = field(default_factory=dict)
     changes_numbers: bool = False
-    raises: bool = False
+    raises: int = 0
 
     @property
     def adjustments(self) -> int:
@@ -78,13 +93,13 @@ class Comparison:
 class OpenWindows(NamedTuple):
     """The ``spans`` that have no results yet.
 
-    ``held`` are sorted parts of what the job has in them; a cell may have several. It has counted the windows of
-    ``mixed`` by other rules, too.
+    ``held`` are sorted parts of what the job has in them; a cell may have several. ``is_touched`` tells the cells in
+    which other rules have made something else of a record.
     """
 
     spans: Sequence[Span] = ()
     held: Iterable[Row] = ()
-    mixed: Sequence[Span] = ()
+    is_touched: Callable[[Cell], bool] = lambda _: False
 
 
 class _Change(NamedTuple):
@@ -121,7 +136,7 @@ def compare(
         empty = nothing[cell.aggregate]
         after = Total.of(parse(row[4])) if row else empty
         if is_open:
-            is_mixed = _has(open_windows.mixed, cell)
+            is_mixed = open_windows.is_touched(cell)
             needed = _of_open(aggregates[cell.aggregate], held, old, after, is_mixed=is_mixed)
         else:
             needed = _of_closed(old.merged() if old else Merged(empty, empty, 0, False), after, moved)
@@ -135,14 +150,25 @@ def compare(
         change = Total.of_values(change.count, change.values | {name: empty.values[name] for name in same})
         adjustments.add(cell, change, total=needed.total, is_open=is_open, unsettled=needed.unsettled)
         changes.adjustments += 1
+        has_moved = _has_moved(before, after, is_open=is_open)
+        changes.moved += has_moved
+        changes.has_unsettled |= bool(needed.unsettled or (needed.total and needed.total.unsettled))
         found.changes_numbers |= differs(replace(before.total, is_partial=False), after)
-        found.raises |= change.count > 0
+        found.raises += max(0, change.count)
         changes.change = changes.change.joined(change)
         if lists_all or len(changes.first) < FIRST_ROWS:
-            changes.first.append(Difference(cell, before.total, after, change, is_open))
+            changes.first.append(Difference(cell, before.total, after, change, is_open, has_moved))
         if takes_away(before.total, after, before.lacking):
             found.lowered.setdefault(cell.aggregate, cell)
     return found
+
+
+def _has_moved(before: Merged, after: Total, *, is_open: bool) -> bool:
+    """Of an open window, the job's distinct counts are not known."""
+    known = before.total
+    names = [name for name in after.values if KINDS[name[0]].is_mergeable or not is_open]
+    has_other_value = any(not known.agrees(after, name) if name in known.values else after.count > 0 for name in names)
+    return known.count != after.count or has_other_value
 
 
 def _has(spans: Sequence[Span], cell: Cell) -> bool:

@@ -19,7 +19,7 @@ def check(counted: Counted, rejects: Iterable[Reject], history: History, *, is_l
     """
     if not (by_reason := counted.tally.failures):
         return None
-    may_have_moved = _was_recovered(history)
+    may_have_moved = was_recovered(history)
 
     def identity(failure: Failure) -> Failure:
         return failure._replace(offset="") if may_have_moved else failure
@@ -48,6 +48,6 @@ def check(counted: Counted, rejects: Iterable[Reject], history: History, *, is_l
     return message
 
 
-def _was_recovered(history: History) -> bool:
+def was_recovered(history: History) -> bool:
     """A mirror keeps the timestamps of records, but not the offsets that earlier rejects state."""
     return any(version.started_ms is None for past in history.values() for version in past.versions)

@@ -18,6 +18,7 @@ from surecount.errors import SurecountError
 from surecount.history.deletions.outputs import deleted_outputs
 from surecount.history.evidence.input.gaps import Gap
 from surecount.history.evidence.input.witnesses import Witnesses
+from surecount.history.evidence.left_alone import left_spans
 from surecount.history.journal import advice
 from surecount.history.journal.entries import Close, Cut, Span
 from surecount.history.journal.log import Journal
@@ -125,9 +126,11 @@ def plan(
 def obstacle(
     pipeline: Pipeline, cut: Cut, flink: Flink | None, journal: Journal, history: History, spans: Sequence[Span]
 ) -> str | None:
-    """Why a recount of some windows would be refused, so that no hint names it."""
+    """Why a recount of some windows would be refused or wrong, so that no hint names it."""
     if flink is None:
         return "the run ledger cannot be read"
+    if left := left_spans(history, journal, spans):
+        return f"`deploy --from` has left earlier records of {left[0].aggregate} with the rules of their time"
     known = pipeline.spec().by_name
     ranges = [Range.of(known[name], begin, end) for name, begin, end in spans]
     try:

@@ -32,6 +32,11 @@ def rejects_in(pipeline: Pipeline, scope: Scope | None, on_progress: OnProgress)
     yield from read(pipeline.kafka, _within(pipeline, committed_ranges(pipeline), scope), on_progress)
 
 
+def rejects_of_jobs(pipeline: Pipeline, scope: Scope | None, on_progress: OnProgress) -> Iterator[Reject]:
+    """The same without those of recounts, whose records a job may have counted."""
+    return (reject for reject in rejects_in(pipeline, scope, on_progress) if reject.recount is None)
+
+
 def replayed_originals(
     pipeline: Pipeline, raw: Ranges, on_progress: OnProgress, scope: Scope | None = None
 ) -> tuple[Origin, ...]:

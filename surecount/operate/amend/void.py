@@ -39,7 +39,7 @@ from surecount.operate.amend.void_measures import Change
 from surecount.operate.amend.void_outlook import SETTLE, outlook
 from surecount.operate.amend.void_request import MOST_REASON, Request, id_text, origin_text
 from surecount.operate.amend.void_search import Targets, may_slip, search
-from surecount.operate.amend.void_windows import Windows, replaced, span_of
+from surecount.operate.amend.void_windows import Windows, marked_by_recounts, replaced, span_of
 from surecount.operate.amend.weights import Weights
 
 DEFAULT_WAIT_S = 60.0
@@ -184,7 +184,8 @@ class Voiding:
         """
         journal = self._journal(written)
         self._check(journal)
-        if not (may_slip(self.pipeline, journal) or journal.unsettled() or replaced(self.pipeline, journal)):
+        may_have_marks = journal.unsettled() or replaced(self.pipeline, journal) or marked_by_recounts(journal)
+        if not (may_have_marks or may_slip(self.pipeline, journal)):
             return Voided(is_dry_run=self.is_dry_run)
         if not self.is_dry_run:
             self._wait_for_windows(journal, wait_s)
@@ -332,6 +333,6 @@ def _reason(journal: Journal, targets: Targets, changes: Mapping[Cell, Change], 
     causes = [void for void in of_copies if void] or [void for void, span in journal.unsettled() if span in spans]
     by_id = {void.id: void for void in causes}
     if not by_id:
-        return "settles distinct values after late records"
+        return "settles measures after late records or a recount"
     why = f": {causes[0].reason}" if len(by_id) == 1 else ""
     return f"settles {', '.join(by_id)}{why}"[:MOST_REASON]

@@ -12,6 +12,7 @@ from surecount.answers.explain.collecting import Choice, Collector, Topics
 from surecount.answers.explain.trail import Traced, Trail
 from surecount.audit.proofs.copies.retry_notes import Retry, RetryNotes, runs_of
 from surecount.errors import SurecountError
+from surecount.history.journal.entries import Recount, Void
 from surecount.history.journal.log import Journal
 from surecount.history.versions import NO_PAST, History
 from surecount.model.config import Pipeline
@@ -34,7 +35,8 @@ def refused_copies(pipeline: Pipeline, history: History | None, journal: Journal
     if not (origins := [origin for origin in named if origin not in journal.void_origins]):
         return Targets(already=len(named))
     # Another entry may have taken out a copy, or its first record. The copy would then go twice, or be the last one.
-    for entry in (*journal.recounts, *journal.voids):
+    entries: list[Recount | Void] = [*journal.recounts, *journal.voids]
+    for entry in entries:
         if entry.number > refused.entries and (entry.adjustments.records or entry in journal.recounts):
             raise SurecountError(f"{entry.id} has come after `close` has found the copies", _CLOSE_AGAIN, exit_code=1)
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
+from functools import partial
 from itertools import groupby
 
 from surecount._util.wording import plural
@@ -56,6 +57,18 @@ def replaced(pipeline: Pipeline, journal: Journal) -> list[Span]:
     return [span for span in found if span.end + spec.sets_kept_ms(span.aggregate) >= settled.cut.closed_until]
 
 
+def marked_by_recounts(journal: Journal) -> list[Span]:
+    """The windows that a recount has adjusted while they were open.
+
+    Another recount settles them, unless the rules have changed again. Here each record keeps the rules that it has.
+    """
+    return [
+        span
+        for recount, span in journal.counted_open()
+        if any(map(partial(span.has, span.aggregate), recount.open_starts))
+    ]
+
+
 @dataclass(frozen=True)
 class Windows:
     """The windows of a pipeline at a cut. ``trail`` has the same cut and journal."""
@@ -99,7 +112,7 @@ class Windows:
     def settled(self) -> tuple[dict[Cell, Change], list[Span]]:
         """Put right the unsettled keys of closed windows. Also returns the journal's windows that are settled then."""
         due = [*dict.fromkeys(span for _, span in self.journal.unsettled() if self.is_closed(span.end))]
-        spans = [*due, *replaced(self.pipeline, self.journal)]
+        spans = [*due, *replaced(self.pipeline, self.journal), *marked_by_recounts(self.journal)]
         written = {
             one.cell: total
             for one in read_totals(self.pipeline, self.cut, spans, on_progress=self.on_progress)

@@ -14,7 +14,7 @@ from surecount.operate.rebuild import observer as rebuild
 class DeployObserver:
     """Is told how a deploy proceeds, and agrees to it. Subclasses override what they need.
 
-    One that ``asks`` a person gets the differences of a dry recount before :meth:`confirm`.
+    It gets the differences of dry recounts before :meth:`confirm`. If it ``asks``, a person has seen them.
     """
 
     asks = False
@@ -44,8 +44,8 @@ class DeployObserver:
         yield lambda _: None
 
     @contextmanager
-    def recounting(self) -> Iterator[recount.Observer]:
-        """Yield the observer of a recount, which must not ask."""
+    def recounting(self, *, is_rehearsal: bool) -> Iterator[recount.Observer]:  # noqa: ARG002
+        """Yield the observer of a recount, which must not ask. A real one repeats what its rehearsal has shown."""
         yield recount.Observer(self.note)
 
     @contextmanager

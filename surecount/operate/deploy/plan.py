@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
 from surecount.engine.fields.times import to_rfc3339
 from surecount.feed.rejects.replay import Summary
+from surecount.history.journal.entries import Span
+from surecount.model.spec import MAX_EVENT_TIME_MS
 from surecount.operate.amend.recount import Recounted
+from surecount.operate.deploy.accepted_rejects import AcceptedRejects
 from surecount.operate.deploy.jobs import Action, JobStep
 from surecount.operate.deploy.numbers import Restatement
 from surecount.operate.rebuild.outcome import Rebuilt
@@ -21,15 +24,19 @@ class DeployPlan:
     - ``jobs``: what changes in each job, and what it needs unless there is a rebuild.
     - ``rebuild``: why only a new generation can take the change. It is empty if none is needed.
     - ``old_jobs``: the jobs of earlier generations that a killed rebuild has left running.
-    - ``rejects``: how many open ones the new rules accept, by reason.
+    - ``rejects``: the open ones that the new rules accept.
+    - ``left``: unbilled windows that other rules have counted, and that stay so because of a ``--from``.
+    - ``before_all_ms``: a restatement that begins by this time has all windows.
     """
 
     generation: int
     jobs: Sequence[JobStep] = ()
     rebuild: Sequence[str] = ()
     old_jobs: Sequence[str] = ()
-    rejects: Mapping[str, int] = field(default_factory=dict)
+    rejects: AcceptedRejects = field(default_factory=AcceptedRejects)
     restatements: Sequence[Restatement] = ()
+    left: Sequence[Span] = ()
+    before_all_ms: int = 0
 
     @property
     def job_steps(self) -> list[JobStep]:
@@ -43,7 +50,7 @@ class DeployPlan:
             "rebuild": self.rebuild,
             "stop": self.old_jobs,
             **{step.action.value: True for step in self.job_steps},
-            "replay": self.rejects,
+            "replay": self.rejects.reasons,
             "recount": self.restatements,
         }
         return [name for name, reasons in needed.items() if reasons]
@@ -54,7 +61,11 @@ class DeployPlan:
             "steps": self.steps,
             "changes": {step.job.short_name: [*step.plan.changes] for step in self.jobs},
             "rebuild": [*self.rebuild],
-            "rejects": dict(self.rejects),
+            "rejects": dict(self.rejects.reasons),
+            "left": [
+                {"aggregate": name, "before": to_rfc3339(end) if end < MAX_EVENT_TIME_MS else None}
+                for name, _, end in self.left
+            ],
             "windows": [
                 {"aggregate": name, "from": to_rfc3339(begin), "to": to_rfc3339(end), "rules": [*parts]}
                 for (name, begin, end), parts in self.restatements
@@ -64,13 +75,17 @@ class DeployPlan:
 
 @dataclass
 class Deployed:
-    """The ``plan`` of a deploy, and the outcomes of its operations. ``started`` has Flink's job ids by job name."""
+    """The ``plan`` of a deploy, and the outcomes of its operations. ``started`` has Flink's job ids by job name.
+
+    The ``rehearsals`` are dry recounts from before the replay, so they have all that moves in the restated windows.
+    """
 
     plan: DeployPlan
     dry_run: bool = False
     started: dict[str, str] = field(default_factory=dict)
     rebuilt: Rebuilt | None = None
     replayed: Summary | None = None
+    rehearsals: list[Recounted] = field(default_factory=list)
     recounts: list[Recounted] = field(default_factory=list)
 
     @property
@@ -88,5 +103,6 @@ class Deployed:
             "started": self.started,
             "rebuild": self.rebuilt and self.rebuilt.to_dict(),
             "replay": self.replayed and self.replayed.to_dict(),
-            "recounts": [recounted.to_dict() for recounted in self.recounts],
+            "moves": [move for rehearsal in self.rehearsals for move in rehearsal.moves.to_list()],
+            "recounts": [recounted.to_dict() for recounted in (self.rehearsals if self.dry_run else self.recounts)],
         }

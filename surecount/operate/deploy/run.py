@@ -2,62 +2,72 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from surecount.cluster.flink.accepted import FAILS_TRIAL
 from surecount.cluster.flink.code import check_decode, users_code
 from surecount.cluster.flink.launchers import is_application
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.kafka import topic_plan
-from surecount.engine.fields.times import to_rfc3339
 from surecount.errors import SurecountError
 from surecount.feed.rejects.replay import replay
 from surecount.feed.send import topic_plan as send_plan
+from surecount.history.cuts.aligned_cut import take_cut
 from surecount.history.defaults import with_ids_of_job
 from surecount.history.evidence.rules import WINDOW
-from surecount.history.journal import advice
 from surecount.history.journal import topic_plan as journal_plan
+from surecount.history.journal.entries import TAKES_OUT
 from surecount.history.journal.generations import check_not_outdated
 from surecount.history.journal.log import Journal
 from surecount.history.journal.reading import read_decided, read_journal
 from surecount.history.ledger import history
 from surecount.history.periods.bounds import parse_time, shown, zone_of
 from surecount.history.retired import with_retired
+from surecount.history.versions import NO_PAST
 from surecount.history.zones import with_rules_of_job
-from surecount.model.config import Pipeline
+from surecount.model.config import Job, Pipeline
 from surecount.model.spec import MAX_EVENT_TIME_MS
 from surecount.operate.amend import recount
+from surecount.operate.amend.moves import consent
 from surecount.operate.amend.void_request import check_reason
+from surecount.operate.amend.weights import Weights
+from surecount.operate.deploy.accepted_rejects import AcceptedRejects, accepted_rejects
 from surecount.operate.deploy.jobs import Action, JobPlanner, JobStep, later_jobs, next_generation
-from surecount.operate.deploy.numbers import Numbers, Restatement
+from surecount.operate.deploy.numbers import REJECTS, Numbers
 from surecount.operate.deploy.observer import DeployObserver
 from surecount.operate.deploy.plan import Deployed, DeployPlan
+from surecount.operate.deploy.restating import NOW, Restating
 from surecount.operate.lifecycle.control import Control
+from surecount.operate.lifecycle.new_rules import RejectingError
 from surecount.operate.lifecycle.upgrade import default_within_s
 from surecount.operate.rebuild import switching
 from surecount.operate.rebuild.jobs import Jobs
 from surecount.operate.rebuild.observer import Observer
 from surecount.operate.rebuild.outcome import Rebuilt
 
-NOW = "now"
 _REASON = "a deploy has changed the rules"
 _SOURCE_PARTITIONS = 4
 
 
 @dataclass(frozen=True)
 class DeployOptions:
-    """The options of ``surecount deploy``. ``since`` is a time or ``now``; by default it restates the unbilled time."""
+    """The options of ``surecount deploy``. ``since`` is a time or ``now``; by default it restates the unbilled time.
+
+    ``accept`` has codes of a recount, a rebuild or a start.
+    """
 
     reason: str | None = None
     since: str | None = None
     parallelism: int | None = None
     dry_run: bool = False
+    accept: Collection[str] = ()
 
     def check(self, pipeline: Pipeline) -> None:
         """Raise SurecountError for wrong usage."""
         self.since_ms(pipeline)
+        switching.check_codes(self.accept)
         if self.reason is not None:
             check_reason(self.reason, "say why the pipeline changes")
         most = pipeline.state.max_parallelism
@@ -84,16 +94,14 @@ def deploy(
     """Make the jobs and the numbers follow the pipeline. Raises SurecountError; a refusal has exit code 1."""
     options.check(pipeline)
     check_decode(file, pipeline)
-    try:
-        return _Deploy(pipeline, file, flink, dict(environment), options, observer or DeployObserver()).run()
-    except SurecountError as error:
-        if "--accept" not in str(error):
-            raise
-        hint = (
-            "`deploy` takes no --accept: give it once to `upgrade`, or to `start`, `recount` or `rebuild` if that step "
-            "was refused, and then deploy again"
-        )
-        raise SurecountError(str(error), hint, exit_code=error.exit_code) from error
+    return _Deploy(pipeline, file, flink, dict(environment), options, observer or DeployObserver()).run()
+
+
+class _TriedControl(Control):
+    """The deploy has tried the rules before it has changed anything."""
+
+    def try_rules(self, jobs: Sequence[Job], accepted: Collection[str] = ()) -> None:
+        pass
 
 
 @dataclass(frozen=True)
@@ -110,21 +118,31 @@ class _Deploy:
             plan = self._plan()
         self.observer.planned(plan)
         done = Deployed(plan, self.options.dry_run)
-        if plan.steps and (self.options.dry_run or self.observer.asks):
-            self._preview(done)
+        if plan.rebuild:
+            if not self.options.dry_run:
+                self.observer.confirm()
+            done.rebuilt = self._rebuild(plan)
+            return done
+        # 1. Whatever can refuse does so while the old jobs still run.
+        done.rehearsals = self._rehearse(plan)
         if self.options.dry_run:
             return done
         if plan.steps:
             self.observer.confirm()
-        if plan.rebuild:
-            done.rebuilt = self._rebuild(plan, dry_run=False)
-            return done
+        # 2. The jobs.
         if plan.old_jobs:
             self._generation_jobs().stop_earlier()
         self._run_jobs(plan.job_steps, done)
-        self._note_since()
+        # 3. The numbers. The ledger then knows that all other rules which are left are meant to stay.
+        ledger = self._control().ledger(self.pipeline.aggregate_job)
+        numbers = self._numbers(self._journal())
+        if numbers.since_ms is not None and (numbers.left_by_from() or self._lifts_earlier_from(numbers)):
+            ledger.restate_from(numbers.since_ms)
         if plan.steps:
-            self._follow_with_numbers(done)
+            self._follow_with_numbers(numbers, done)
+            numbers = self._numbers(self._journal())
+        if numbers.has_undecided and not numbers.restatements():
+            ledger.end_deploy()
         return done
 
     def _plan(self) -> DeployPlan:
@@ -136,7 +154,7 @@ class _Deploy:
         if misfits := [refusal.message for step in jobs for refusal in step.plan.refusals]:
             return self._rebuild_plan(jobs, misfits, journal)
         numbers = self._numbers(journal)
-        restatements = numbers.restatements(self.options.since_ms(pipeline))
+        restatements = numbers.restatements()
         if names := [span.aggregate for span, parts in restatements if WINDOW in parts]:
             reasons = [f"aggregate {name!r} had other windows, which a recount cannot restate" for name in names]
             return self._rebuild_plan(jobs, reasons, journal)
@@ -144,13 +162,23 @@ class _Deploy:
         for name in later_jobs(pipeline, self.flink):
             self.observer.note(f"{name} runs for a rebuild that this file does not need; cancel it in Flink's UI")
         is_changing = any(step.action != Action.NOTHING and step.plan.changes for step in jobs)
+        rejects = accepted_rejects(numbers.pipeline, numbers.history, journal, is_changing=is_changing)
+        needs_recount = self._would_withhold(numbers, rejects)
         return DeployPlan(
             pipeline.generation,
             jobs,
             old_jobs=[job.name for job in self._generation_jobs().to_stop()],
-            rejects=numbers.accepted_rejects(is_changing=is_changing),
-            restatements=restatements,
+            rejects=rejects,
+            restatements=numbers.restatements(with_rejects=True) if needs_recount else restatements,
+            left=numbers.left_by_from(),
+            before_all_ms=numbers.before_all_ms if restatements or needs_recount else 0,
         )
+
+    def _would_withhold(self, numbers: Numbers, rejects: AcceptedRejects) -> bool:
+        """Whether a replay cannot tell of some accepted rejects that their events do not count yet."""
+        if not rejects.reasons:
+            return False
+        return bool(replay(numbers.pipeline, [*rejects.reasons], dry_run=True, history=numbers.history).withheld)
 
     def _rebuild_plan(self, jobs: Sequence[JobStep], reasons: Sequence[str], journal: Journal) -> DeployPlan:
         generation = next_generation(self.pipeline, self.file, self.flink, journal).generation
@@ -163,31 +191,55 @@ class _Deploy:
             raise SurecountError(problem, f"{hint}; then run the same command again", exit_code=1)
         return DeployPlan(generation, jobs, rebuild=[*dict.fromkeys(reasons)])
 
-    def _preview(self, done: Deployed) -> None:
-        """Show how the numbers would move. A deploy may fix what keeps a dry recount from running."""
-        if done.plan.rebuild:
-            if self.options.dry_run:
-                done.rebuilt = self._rebuild(done.plan, dry_run=True)
-            return
-        if self.options.dry_run:
-            self._control().try_rules([step.job for step in done.plan.job_steps], ())
+    def _rehearse(self, plan: DeployPlan) -> list[recount.Recounted]:
+        """Try the new rules on the newest records, and count the past by them. Raises each refusal."""
+        rejecting = None
         try:
-            previews = self._recount(done.plan.restatements, dry_run=True)
-        except SurecountError as error:
-            self.observer.note(f"the differences cannot be shown beforehand: {error}")
-        else:
-            done.recounts = previews if self.options.dry_run else []
+            # First, since it runs a new function in a process of its own.
+            self._try_rules(plan.job_steps)
+        except RejectingError as error:
+            rejecting = error
+        # If it refuses, it says more than the trial: how many records of which times, and the ways out.
+        failing = [step.job.name for step in plan.job_steps if step.plan.failure is not None]
+        rehearsals = replace(self._restating(), flink=self.flink.without_jobs(failing)).rehearse(plan.restatements)
+        if rejecting is not None and TAKES_OUT not in self.options.accept:
+            raise rejecting
+        return rehearsals
 
-    def _rebuild(self, plan: DeployPlan, *, dry_run: bool) -> Rebuilt:
-        pipeline = self.pipeline.with_generation(plan.generation)
-        options = switching.Options(self.options.reason or _REASON, dry_run, self.options.parallelism)
+    def _try_rules(self, steps: Sequence[JobStep]) -> None:
+        def refuse(problem: str) -> None:
+            hint = f"remove the cause; or deploy with --accept {FAILS_TRIAL}"
+            raise SurecountError(f"nothing was changed, since {problem}", hint, exit_code=1)
+
+        # A first job has no numbers to spoil, and its first checkpoint decides.
+        is_first = any(step.action == Action.SUBMIT for step in steps)
+        with self.observer.working("trying the rules") as on_step:
+            on_note = self.observer.note if is_first else refuse
+            control = Control(self.pipeline, self.file, self.flink, self.environment, on_step, on_note=on_note)
+            control.try_rules([step.job for step in steps], self.options.accept)
+
+    def _lifts_earlier_from(self, numbers: Numbers) -> bool:
+        """Whether this ``--from`` restates windows that an earlier one has left."""
+        earlier = numbers.history.get("aggregate", NO_PAST).restated_from
+        return earlier is not None and numbers.since_ms is not None and numbers.since_ms < earlier.since_ms
+
+    def _rebuild(self, plan: DeployPlan) -> Rebuilt:
+        pipeline, dry_run = self.pipeline.with_generation(plan.generation), self.options.dry_run
+        options = switching.Options(
+            self.options.reason or _REASON,
+            dry_run,
+            self.options.parallelism,
+            self.options.accept,
+            since_ms=self.options.since_ms(self.pipeline),
+        )
         # Whoever raises the generation asks for all of the past, and whoever is asked has seen the differences.
         if not (self.pipeline.generation == plan.generation or self.observer.asks):
             options = replace(options, check=self._check_closed_periods)
         with self.observer.rebuilding() as observer:
             rebuilt = switching.rebuild(pipeline, self.file, self.flink, self.environment, options, observer)
         if dry_run and rebuilt.plan is not None:
-            rebuilt.plan.check(())
+            rebuilt.plan.check(options.accept)
+            consent.check(rebuilt.needs_consent, options.accept)
         return rebuilt
 
     def _check_closed_periods(self, found: Rebuilt) -> None:
@@ -225,18 +277,20 @@ class _Deploy:
             topic_plan.apply(self.pipeline, _SOURCE_PARTITIONS, self.observer.note)
             journal_plan.apply(self.pipeline, self.observer.note)
             send_plan.apply(self.pipeline, self.observer.note)
-            submitted = self._control(on_step).submit(self.pipeline.jobs, parallelism=self.options.parallelism or 1)
+            parallelism, accepted = self.options.parallelism or 1, switching.codes_of_start(self.options.accept)
+            submitted = self._control(on_step).submit(self.pipeline.jobs, parallelism=parallelism, accepted=accepted)
         for job in submitted:
             self._note_started(job.job.name, job.id, done)
 
     def _run_job(self, step: JobStep, done: Deployed) -> None:
-        parallelism = self.options.parallelism
+        parallelism, accepted = self.options.parallelism, switching.codes_of_start(self.options.accept)
         with self.observer.working("checking topics") as on_step:
             control = self._control(on_step)
             if step.action == Action.START:
-                ids = control.start([step.job], parallelism=parallelism)
+                ids = control.start([step.job], parallelism=parallelism, accepted=accepted)
             else:
-                ids = control.upgrade([step.plan], within_s=default_within_s(self.pipeline), parallelism=parallelism)
+                within_s = default_within_s(self.pipeline)
+                ids = control.upgrade([step.plan], within_s=within_s, parallelism=parallelism, accepted=accepted)
         for job, job_id in ids.items():
             self._note_started(job.name, job_id, done)
 
@@ -244,56 +298,32 @@ class _Deploy:
         done.started[name] = job_id
         self.observer.started(name, job_id)
 
-    def _note_since(self) -> None:
-        """Record what ``--from`` leaves out, or the next deploy without it would restate that time."""
-        if (since_ms := self.options.since_ms(self.pipeline)) is None:
-            return
-        numbers = self._numbers(self._journal())
-        if any(span.begin < since_ms for span, _ in numbers.restatements(None)):
-            numbers.ledger.restate_from(since_ms)
-
-    def _follow_with_numbers(self, done: Deployed) -> None:
+    def _follow_with_numbers(self, numbers: Numbers, done: Deployed) -> None:
         """Plan again, since the old rules have counted and rejected more records until their savepoint."""
-        numbers = self._numbers(self._journal())
-        if reasons := [*numbers.accepted_rejects(is_changing=False)]:
+        rejects = accepted_rejects(numbers.pipeline, numbers.history, numbers.journal, is_changing=False)
+        if rejects.reasons:
             with self.observer.working("replaying rejects"):
-                done.replayed = replay(numbers.pipeline, reasons, history=numbers.history)
+                done.replayed = replay(numbers.pipeline, [*rejects.reasons], history=numbers.history)
             self.observer.replayed(done.replayed)
-        try:
-            done.recounts = self._recount(numbers.restatements(self.options.since_ms(self.pipeline)), dry_run=False)
-        except SurecountError as error:
-            problem = f"the jobs run the new rules, but the past is not restated: {error.message}"
-            leave = f"`surecount deploy PIPELINE --from {NOW}` leaves the past as it is"
-            hint = f"{error.hint}; or {leave}" if error.hint else leave
-            raise SurecountError(problem, hint, exit_code=error.exit_code) from error
-        if left_open := [span for recounted in done.recounts for span in recounted.plan.left_open]:
-            raise SurecountError(
-                f"the jobs run the new rules, but {advice.named(left_open[0], zone_of(self.pipeline))} is not restated",
-                "run the same command again when these windows have closed",
-                exit_code=1,
-            )
+        due = numbers.restatements(with_rejects=any(REJECTS in parts for _, parts in done.plan.restatements))
+        if due and not done.plan.restatements:  # a start has repeated the run of a killed command, with its own file
+            done.rehearsals = self._restating().rehearse(due)
+        done.recounts = self._restating().restate(due)
+        if done.replayed is not None and not due:  # a recount has waited already
+            self._wait_for_replay(numbers)
         if done.replayed is not None and done.replayed.withheld:  # the recounts may have settled them
-            replay(numbers.pipeline, reasons, dry_run=True, history=numbers.history).check_whole()
+            try:
+                replay(numbers.pipeline, [*rejects.reasons], dry_run=True, history=numbers.history).check_whole()
+            except SurecountError as error:  # they hold up their periods, so nothing is lost in silence
+                self.observer.note(str(error))
 
-    def _recount(self, restatements: Sequence[Restatement], *, dry_run: bool) -> list[recount.Recounted]:
-        """Aggregates with the same start share a recount, and so one pass over the raw topics."""
-        by_begin = defaultdict(list)
-        for span, _ in restatements:
-            by_begin[span.begin].append(span)
-        recounts = []
-        for begin, spans in by_begin.items():
-            options = recount.Options(
-                since=to_rfc3339(begin),
-                until=to_rfc3339(max(span.end for span in spans)),
-                reason=self.options.reason or _REASON,
-                aggregates=[span.aggregate for span in spans],
-                dry_run=dry_run,
-                precedes_upgrade=dry_run,
-            )
-            with self.observer.recounting() as observer:
-                recounted = recount.recount(self.pipeline, self.file, self.flink, self.environment, options, observer)
-            recounts.append(recounted)
-        return recounts
+    def _wait_for_replay(self, numbers: Numbers) -> None:
+        """Until the job has read them, replayed records are in no number and in no list."""
+        with self.observer.working("waiting for the replayed records"):
+            try:
+                take_cut(numbers.pipeline, Weights, flink=self.flink, history=numbers.history)
+            except SurecountError as error:
+                self.observer.note(f"the replayed records count once the job has caught up: {error.message}")
 
     def _journal(self) -> Journal:
         journal = read_decided(self.pipeline)
@@ -304,15 +334,22 @@ class _Deploy:
 
     def _numbers(self, journal: Journal) -> Numbers:
         pipeline, flink = self.pipeline, self.flink
-        as_run = with_retired(with_ids_of_job(with_rules_of_job(pipeline, flink), flink), flink, lambda _: None)
+        as_run = with_retired(with_ids_of_job(with_rules_of_job(pipeline, flink), flink), flink, precedes_upgrade=True)
         code = users_code(self.file, pipeline).digest
-        return Numbers(as_run, code, history(as_run, flink), journal, self._control().ledger(pipeline.aggregate_job))
+        return Numbers(as_run, code, history(as_run, flink), journal, self.options.since_ms(pipeline))
 
     def _planner(self) -> JobPlanner:
         return JobPlanner(self.pipeline, self.file, self.flink, self._control(), self.options.parallelism)
 
     def _control(self, on_step: Callable[[str], None] = lambda _: None) -> Control:
-        return Control(self.pipeline, self.file, self.flink, self.environment, on_step, on_note=self.observer.note)
+        environment = self.environment | {"SURECOUNT_DEPLOYED": "true"}
+        return _TriedControl(self.pipeline, self.file, self.flink, environment, on_step, on_note=self.observer.note)
+
+    def _restating(self) -> Restating:
+        reason, since_ms = self.options.reason or _REASON, self.options.since_ms(self.pipeline)
+        return Restating(
+            self.pipeline, self.file, self.flink, self.environment, reason, since_ms, self.options.accept, self.observer
+        )
 
     def _generation_jobs(self) -> Jobs:
         return Jobs(self.pipeline, self.file, self.flink, self.environment, Observer(self.observer.note))

@@ -37,6 +37,10 @@ _EXAMPLES = 3
 _SHIP = "list the data files of your packages in source.files, and open them relative to __file__"
 
 
+class RejectingError(SurecountError):
+    """The new rules run, but reject records that the old ones count."""
+
+
 def try_new_rules(
     pipeline: Pipeline, file: Path, folders: Folders, jobs: Sequence[Job], on_note: Callable[[str], None]
 ) -> None:
@@ -149,7 +153,8 @@ class _Trial:
             record = self._records[reject.row]
             origin = f"{record.topic()}:{record.partition()}:{record.offset()}"
             lines.append(f"  {origin}  {reject.reason}: {reject.detail}")
-        return _refusal("\n".join(lines), fix)
+        refusal = _refusal("\n".join(lines), fix)
+        return refusal if self.old is None else RejectingError(refusal.message, refusal.hint, exit_code=1)
 
 
 def _refusal(problem: str, fix: str) -> SurecountError:

@@ -114,7 +114,7 @@ def recount_command(plans: Iterable[Plan], pipeline: Pipeline, file: str) -> str
 def _to_recount(was: Rules, now: Rules) -> Iterator[str]:
     """Not those with other windows: a recount leaves the time of the earlier ones alone."""
     for name in now.parts:
-        difference = now.since_upgrade(was, name, has_rejects=True)
+        difference = now.since_upgrade(was, name)
         if difference.names and WINDOW not in difference.changed:
             yield name
 

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
+    from surecount.operate.amend.moves.summary import Moves
     from surecount.operate.rebuild.outcome import Rebuilt
     from surecount.operate.rebuild.plan import Plan
 
@@ -28,6 +29,9 @@ class Observer:
 
     def planned(self, plan: Plan) -> None:
         """The plan is made; nothing is started yet."""
+
+    def moved(self, moves: Moves) -> None:
+        """The records that change their account are known. A refusal follows if they need consent."""
 
     def compared(self, found: Rebuilt) -> None:
         """The differences are known. A refusal follows if one of its doubts is not accepted."""

@@ -9,6 +9,7 @@ from typing import Any
 from surecount.engine.fields.times import to_rfc3339
 from surecount.history.evidence.doubts import Doubt
 from surecount.history.journal.entries import Kept, Restated
+from surecount.operate.amend.moves.summary import Moves
 from surecount.operate.rebuild.differences import CLOSED, Difference
 from surecount.operate.rebuild.plan import Plan
 
@@ -24,6 +25,7 @@ class Rebuilt:
     - ``doubts``: the differences that stop the switch, unless they are accepted.
     - ``lacks_until``: the latest event time of a record that is missing, by the plan or by the differences.
     - ``verdict``: that of the audit. ``stopped``: the old jobs that this command has stopped.
+    - ``moves``: the records that change their account. After a dry run, ``needs_consent`` has their refusals.
     """
 
     generation: int
@@ -40,6 +42,8 @@ class Rebuilt:
     doubts: Sequence[Doubt] = ()
     lacks_until: int | None = None
     notes: Sequence[str] = ()
+    moves: Moves = field(default_factory=Moves)
+    needs_consent: Sequence[Doubt] = ()
 
     def to_dict(self) -> dict[str, Any]:
         """The JSON object of ``--json``."""
@@ -55,7 +59,8 @@ class Rebuilt:
             "from_old": [_from_old(one) for one in self.differences if one.windows == CLOSED and one.compared],
             "differences": [*map(asdict, self.differences)],
             "rejects": dict(self.rejects),
-            "doubts": [doubt._asdict() for doubt in self.doubts],
+            "moves": self.moves.to_list(),
+            "doubts": [doubt._asdict() for doubt in (*self.doubts, *self.needs_consent)],
             "incomplete_until": None if self.lacks_until is None else to_rfc3339(self.lacks_until),
             "stopped": [*self.stopped],
             "notes": [*self.notes],

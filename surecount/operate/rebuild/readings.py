@@ -8,8 +8,8 @@ from dataclasses import replace
 from functools import cached_property, partial
 from typing import Any
 
+from surecount.answers.explain.batches import Batch
 from surecount.answers.explain.engine_judge import EngineJudge
-from surecount.answers.explain.judging import Batch
 from surecount.answers.explain.prefilter import needles_of_ids
 from surecount.answers.explain.records import Verdict
 from surecount.audit.outputs.contents import envelope_size, headers_of

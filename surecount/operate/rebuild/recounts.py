@@ -25,6 +25,7 @@ from surecount.history.periods.plain_rows import PlainBlock
 from surecount.history.periods.rows import ms_of
 from surecount.model.spec import MAX_EVENT_TIME_MS
 from surecount.operate.amend import recount
+from surecount.operate.amend.moves import consent
 from surecount.operate.amend.period_outputs import read_rows
 from surecount.operate.rebuild import cuts
 from surecount.operate.rebuild.causes import hull
@@ -138,7 +139,13 @@ class Recounts:
         for (begin, end), names in by_range.items():
             jobs.observer.step(f"recounting {reason}")
             options = recount.Options(
-                to_rfc3339(begin), to_rfc3339(end), reason, names, timeout_s=self.timeout_s, is_rebuilding=True
+                to_rfc3339(begin),
+                to_rfc3339(end),
+                reason,
+                names,
+                timeout_s=self.timeout_s,
+                is_rebuilding=True,
+                accept=consent.CODES,  # the rebuild has asked for the same moves
             )
             try:
                 observer = recount.Observer(jobs.observer.note)

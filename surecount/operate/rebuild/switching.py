@@ -11,6 +11,7 @@ from surecount.answers.view import places
 from surecount.answers.view.fill import shapes
 from surecount.answers.view.switch_trial import check_views
 from surecount.cluster.flink.accepted import ACCEPTABLE
+from surecount.cluster.flink.accepted import check_accepted as check_start_codes
 from surecount.cluster.flink.code import check_decode
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.kafka import topics
@@ -25,12 +26,16 @@ from surecount.history.journal.reading import read_decided, read_journal
 from surecount.history.journal.writing import OvertakenError, append, retried
 from surecount.history.ledger import history
 from surecount.model.config import Pipeline
+from surecount.operate.amend.moves import consent
+from surecount.operate.amend.moves.summary import Moves
 from surecount.operate.amend.void import Voiding
 from surecount.operate.amend.void_request import NOT_FOUND, RECORDS_GONE, Request, check_reason
 from surecount.operate.rebuild import cuts, voids
 from surecount.operate.rebuild.causes import UNEXPLAINED
 from surecount.operate.rebuild.jobs import Jobs, earlier_jobs
 from surecount.operate.rebuild.memory import Memory
+from surecount.operate.rebuild.moves import CODES as MOVE_CODES
+from surecount.operate.rebuild.moves import RebuildMoves
 from surecount.operate.rebuild.observer import Observer
 from surecount.operate.rebuild.outcome import Rebuilt
 from surecount.operate.rebuild.plan import Plan, plan
@@ -39,7 +44,7 @@ from surecount.operate.rebuild.recounts import Recounts
 from surecount.operate.rebuild.restating import Restating
 from surecount.operate.rebuild.same_rules import check_same_rules
 
-_OWN_CODES = RECORDS_GONE, NOT_FOUND, UNEXPLAINED
+_OWN_CODES = RECORDS_GONE, NOT_FOUND, UNEXPLAINED, *MOVE_CODES
 
 
 @dataclass(frozen=True)
@@ -47,7 +52,7 @@ class Options:
     """The options of ``surecount rebuild``. Without a ``parallelism``, it takes that of the old generation.
 
     ``timeout_s`` limits each wait for a checkpoint, but not the wait for the backlog. ``check`` gets the
-    differences before the switch, and may refuse it.
+    differences before the switch, and may refuse it. ``since_ms`` is the ``--from`` of a deploy.
     """
 
     reason: str
@@ -56,6 +61,7 @@ class Options:
     accept: Collection[str] = ()
     timeout_s: float = 120.0
     check: Callable[[Rebuilt], None] = lambda _: None
+    since_ms: int | None = None
 
 
 class _Head(NamedTuple):
@@ -83,9 +89,20 @@ def rebuild(
 def check_options(options: Options) -> None:
     """Raise SurecountError for wrong usage."""
     check_reason(options.reason, "say why the pipeline is rebuilt")
-    if unknown := [code for code in options.accept if code not in (*_OWN_CODES, *ACCEPTABLE)]:
-        hint = f"a rebuild has {', '.join(_OWN_CODES)}, and the codes of `surecount start`"
-        raise SurecountError(f"--accept {unknown[0]}: no such code", hint)
+    check_codes(options.accept)
+
+
+def check_codes(accept: Collection[str]) -> None:
+    """Raise SurecountError for a code that neither a rebuild nor a start has."""
+    try:
+        check_start_codes(codes_of_start(accept))
+    except SurecountError as error:
+        raise SurecountError(error.message, f"{error.hint}; or one of {', '.join(_OWN_CODES)}") from None
+
+
+def codes_of_start(accept: Collection[str]) -> list[str]:
+    """Those of some codes that are for the start of a job."""
+    return [code for code in accept if code in ACCEPTABLE or code not in _OWN_CODES]
 
 
 class _Rebuild:
@@ -98,6 +115,7 @@ class _Rebuild:
         """The proof that the user has agreed to, and the periods that were closed then."""
         self._notes: list[str] = []
         self._stopped: list[str] = []
+        self._moves = Moves()
 
     def run(self) -> Rebuilt:
         self._to.step("planning")
@@ -112,9 +130,15 @@ class _Rebuild:
         check_views(self._pipeline, shapes(self._pipeline), self._to.note)
         planned = plan(resolved(self._pipeline), self._flink, journal, self._jobs.to_stop())
         self._to.planned(planned)
+        if not self._options.dry_run:
+            planned.check(self._options.accept)
+        search = RebuildMoves(self._jobs, planned, journal)
+        self._moves = search.find()
+        self._to.moved(self._moves)
+        doubts = [*search.doubts(self._moves, self._options.since_ms)]
         if self._options.dry_run:
-            return Rebuilt(self._pipeline.generation, planned, dry_run=True)
-        planned.check(self._options.accept)
+            return Rebuilt(self._pipeline.generation, planned, dry_run=True, moves=self._moves, needs_consent=doubts)
+        consent.check(doubts, self._options.accept)
         self._count(planned)
         replays = voids.Replays(planned.pipeline, planned.old, journal)
         return self._finish(retried(lambda: self._attempt(planned, journal, replays), self._to.note))
@@ -229,6 +253,7 @@ class _Rebuild:
             lacks_until=proof.findings.lacks_until,
             verdict=proof.audit["verdict"],
             notes=tuple(self._notes),
+            moves=self._moves,
         )
         if self._confirmed != (asked := (proof, [*found.kept])):
             self._to.compared(found)

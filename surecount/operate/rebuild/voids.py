@@ -23,6 +23,7 @@ from surecount.cluster.kafka.ranges import Ranges
 from surecount.cluster.kafka.reader import offset_of, partition_of
 from surecount.errors import SurecountError
 from surecount.history.evidence.doubts import Doubt
+from surecount.history.generations import of_generation
 from surecount.history.journal.entries import EventId, Origin
 from surecount.history.journal.log import Journal
 from surecount.history.log import KafkaLog, Offsets
@@ -62,8 +63,12 @@ def carried(pipeline: Pipeline, journal: Journal, flink: Flink | None = None) ->
     old = journal.of_generation(journal.current)
     replayed = {*old.switch.replayed} if old.switch else set()  # these are searched for again
     wanted = []
+    had_ids = bool(of_generation(pipeline, old, flink).source.id_fields)
     for void in old.voids:
         origins = {*void.origins} - replayed
+        if had_ids and not void.ids:
+            # These were retries. To void them again would void their ids, and the new generation counts each id once.
+            origins -= {taken.origin for taken in void.taken}
         wanted += [named for named in named_by(void) if named.origin in origins]
     by_origin = Locator(raw, past, present).locate(wanted)
     problem = "void records cannot be found again, and may count"

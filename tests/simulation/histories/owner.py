@@ -20,7 +20,7 @@ from tests.simulation.histories.outages import Outages
 from tests.simulation.histories.plan import PARALLELISMS, Step
 from tests.simulation.histories.producer import PARTITIONS, Producer
 from tests.simulation.histories.questions import Questions
-from tests.simulation.histories.rebuilds import Rebuilds
+from tests.simulation.histories.rebuilds import CONSENT, Rebuilds
 from tests.simulation.histories.rules import DAY, ENVS, HOUR, MINUTE, Event, iso, kept_ms, ms_of
 from tests.simulation.histories.stage import Done, Trouble
 
@@ -266,7 +266,7 @@ class Owner:
     def _recount(self, begin: int, end: int, names: Sequence[str] = ()) -> bool:
         """Only a hint names aggregates."""
         chosen = [f"--aggregate={name}" for name in names]
-        arguments = ("--from", iso(begin), "--to", iso(end), *chosen, "--reason", self._reason, "--yes")
+        arguments = ("--from", iso(begin), "--to", iso(end), *chosen, "--reason", self._reason, "--yes", *CONSENT)
         known = {*self._model.events}
         first = min(self._model.rules.window(name, begin)[0] for name in names or self._model.rules.aggregates)
         # After a deletion, a recount lowers no number unless it is told that the timestamps are in order.

@@ -18,7 +18,9 @@ from tests.simulation.histories.rules import ENVS, HORIZON, Rules, kept_ms
 from tests.simulation.histories.stage import Done
 from tests.support.pipelines import read_committed
 
-_REBUILD = ("rebuild", "--reason", "a history", "--yes")
+CONSENT = ("--accept", "takes_out")
+"""This owner means the present filter to hold for all records. The histories with drift have owners who do not."""
+_REBUILD = ("rebuild", "--reason", "a history", "--yes", *CONSENT)
 
 
 class Rebuilds:

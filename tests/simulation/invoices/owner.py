@@ -6,6 +6,7 @@ import re
 from collections.abc import Sequence
 
 from surecount.cluster.flink.accepted import FAILS_TRIAL
+from surecount.history.journal.entries import TAKES_OUT
 from tests.simulation.commands import Done
 from tests.simulation.flink import Cluster
 from tests.simulation.histories.faults import Fault
@@ -78,8 +79,11 @@ class Owner(Terminal):
                     continue
             if not self.may_be_refused:
                 raise Fault("refused without a cause", f"{words[0]}: {message}")
-            if FAILS_TRIAL in codes_in(message) and FAILS_TRIAL not in words:  # the owner wants the stricter rules
-                words += ("--accept", FAILS_TRIAL)
+            # This owner wants the stricter rules, and for all records.
+            if stricter := [
+                code for code in (FAILS_TRIAL, TAKES_OUT) if code in codes_in(message) and code not in words
+            ]:
+                words += ("--accept", stricter[0])
                 continue
             if part_in(message):  # that is a matter of billing
                 break

@@ -15,7 +15,7 @@ from surecount.audit.dedup.listed import FORGOTTEN, Listed, rows_with
 from surecount.audit.outputs.contents import headers_of
 from surecount.audit.outputs.offsets.origins import Origins
 from surecount.audit.outputs.offsets.version_plans import Plans
-from surecount.audit.outputs.rejects import is_reject_of, parse_reject
+from surecount.audit.outputs.rejects import is_of_recount, is_reject_of, parse_reject
 from surecount.audit.outputs.results import MalformedError
 from surecount.audit.proofs.adjustments.findings import Findings
 from surecount.audit.proofs.adjustments.log import Log
@@ -242,7 +242,8 @@ class Context:
         for runs in self.log.read(self.log.narrowed(self.log.ranges([self.pipeline.topics.rejects]), self.scope)):
             for headers in (headers_of(message) for run in runs for message in run.messages):
                 with suppress(MalformedError):  # the audit of the job reports it
-                    if not is_reject_of(ingest, headers) and (one := parse_reject(headers, None, None))[3] in GIVEN_UP:
+                    is_own = not (is_reject_of(ingest, headers) or is_of_recount(headers))
+                    if is_own and (one := parse_reject(headers, None, None))[3] in GIVEN_UP:
                         failed.append(self.numbers.position(*one[:3]))
         return np.array(failed, np.uint64)
 

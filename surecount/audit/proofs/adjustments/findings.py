@@ -27,6 +27,7 @@ class Findings:
     - ``unproven``: by entry and cause, the number of windows, and their first and last start in ms
     - ``replaced``: the number of faults that each recount has replaced
     - ``taking_in``: the recounts that count records which the jobs do not know, so that a copy would count again
+    - ``unlisted``: the recounts of earlier releases that have taken records out
     - ``moves``: by account, the records that it gains, by the audit's own count
     - ``adjusted``: what the adjustments in Kafka add up to.
     - ``is_exact``: whether Kafka has all that the books need
@@ -38,6 +39,7 @@ class Findings:
     unproven: dict[tuple[str, str], tuple[int, int, int]] = field(default_factory=dict)
     replaced: Counter[str] = field(default_factory=Counter)
     taking_in: set[str] = field(default_factory=set)
+    unlisted: set[str] = field(default_factory=set)
     moves: defaultdict[str, Counter[str]] = field(default_factory=lambda: defaultdict(Counter))
     adjusted: defaultdict[str, Tally] = field(default_factory=lambda: defaultdict(Tally))
     is_exact: bool = True

@@ -75,7 +75,7 @@ class KeptProofs:
             return
         read = positions((at, end) for at, (_, end) in context.inputs.items())
         for recount in filter(self._is_proven, context.journal.recounts):
-            if recount.id in self._moves:
+            if recount.id in self._moves and recount.id not in found.unlisted:
                 proof = KeptProof(self._moves[recount.id], read if recount.id in found.taking_in else None)
                 self._store.add(recount, context.spans[recount.id], proof)
         for void in filter(self._is_proven, context.journal.voids):

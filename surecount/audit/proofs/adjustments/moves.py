@@ -50,6 +50,30 @@ def moves(of_job: list[Side], of_recount: list[Side], *, is_job_whole: bool) -> 
     )
 
 
+class Moved:
+    """The sorted origins of single records, over all aggregates.
+
+    The job has counted the ``rejected`` and the ``filtered`` ones, and has rejected those that are ``taken_in``.
+    The recount has written rejects of those that are ``listed_in_vain``, although its rules do not reject them.
+    """
+
+    def __init__(self) -> None:
+        self.rejected = self.filtered = self.taken_in = self.listed_in_vain = np.empty(0, np.uint64)
+
+    def add(self, of_job: list[Side], of_recount: list[Side]) -> None:
+        """Add the moves in one aggregate."""
+        origins = np.unique(np.concatenate([side.origins for side in (*of_job, *of_recount)]))
+        (before, source), (after, target) = (_by_origin(origins, sides) for sides in (of_job, of_recount))
+        is_lost = (before > 0) & (after == 0)
+        self.rejected = _joined(self.rejected, origins[is_lost & (target == REJECTED)])
+        self.filtered = _joined(self.filtered, origins[is_lost & (target == FILTERED)])
+        self.taken_in = _joined(self.taken_in, origins[(before == 0) & (after > 0) & (source == REJECTED)])
+
+
+def _joined(known: Origins, more: Origins) -> Origins:
+    return np.union1d(known, more) if len(more) else known
+
+
 def _by_origin(origins: Origins, sides: list[Side]) -> tuple[Any, Any]:
     events, accounts = np.zeros(len(origins), np.int32), np.zeros(len(origins), np.uint8)
     for side in sides:

@@ -17,6 +17,7 @@ from surecount._util.wording import plural
 from surecount.audit.books.journal_books import JournalBooks
 from surecount.audit.outputs.put_right import PutRight
 from surecount.audit.outputs.results import MalformedError
+from surecount.audit.proofs.adjustments.consent import Consent
 from surecount.audit.proofs.adjustments.context import Context
 from surecount.audit.proofs.adjustments.entries import Adjustments
 from surecount.audit.proofs.adjustments.findings import DELETED, Findings, listed
@@ -149,7 +150,7 @@ class _Prover:
         adjustments.read()
         voids = Voids(context, adjustments.touched)
         has_voids = any(void.number > context.proven or void.id in context.again for void in journal.voids)
-        kept = KeptProofs(context)
+        kept, consent = KeptProofs(context), Consent(context)
         if has_voids and kept.has_voids(voids, adjustments.touched):
             has_voids = False
             self._void_windows = voids.windows
@@ -159,7 +160,7 @@ class _Prover:
                 and recount.id not in context.foreign
                 and (has_voids or context.is_due(recount))
             ):
-                counting = Recounting(context, recount, voids)
+                counting = Recounting(context, recount, voids, consent)
                 if has_voids or not kept.has_recount(recount, counting):
                     with kept.counting(recount):
                         counting.run()

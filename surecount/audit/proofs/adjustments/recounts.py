@@ -23,6 +23,7 @@ from surecount.audit.outputs.copies import timestamps_of
 from surecount.audit.outputs.offsets.matching import among
 from surecount.audit.outputs.offsets.origins import OFFSET_BITS, Origins
 from surecount.audit.proofs.adjustments import moves
+from surecount.audit.proofs.adjustments.consent import Consent
 from surecount.audit.proofs.adjustments.context import Context, between
 from surecount.audit.proofs.adjustments.copies import Copies
 from surecount.audit.proofs.adjustments.judged_file import JudgedFile
@@ -52,7 +53,8 @@ _AGAIN = "recount its window again"
 class Recounting:
     """Counts the windows of one recount that no later one has replaced."""
 
-    def __init__(self, context: Context, entry: Recount, voids: Voids) -> None:
+    def __init__(self, context: Context, entry: Recount, voids: Voids, consent: Consent) -> None:
+        self._consent, self._moved, self._listed = consent, moves.Moved(), self._sorted([])
         self._context, self._entry, self._voids, self._numbers = context, entry, voids, context.numbers
         self._pipeline = pipeline = context.configs[entry.id]
         self._scope = within(context.spans[entry.id])
@@ -97,6 +99,7 @@ class Recounting:
             context.lacks_input.add(entry.id)
         context.found.is_exact &= not any(lows.values())
         ranges = between(kept, entry.begins, ends)
+        self._listed = self._consent.listed_by(entry)
         self._unrelated = context.unrelated(entry, self._truth, ranges)
         if self._pipeline.deduplicates:
             tail = between(context.inputs, entry.cut.clean, entry.cut.inputs) if self._clean else {}
@@ -106,6 +109,7 @@ class Recounting:
             self._without_ingest(ranges)
         for count in (*self._counts, *self._held.values()):
             count.flush()
+        self._consent.check(entry, self._moved)
 
     def _read_once(self, ranges: Ranges, judged: JudgedFile) -> tuple[Origins, Origins]:
         """Judge the job's input as it did, and ``ranges`` by the recount's rules into a file.
@@ -278,13 +282,21 @@ class Recounting:
         is_voided = were_taken & are_void & ~are_copies
         causes = [were_taken, batch.are_rejected, are_copies | are_void]
         accounts = np.select(causes, [moves.VOIDED, moves.REJECTED, moves.DUPLICATE], moves.FILTERED)
+        if len(self._listed):
+            in_vain = batch.origins[among(batch.origins, self._listed) & ~batch.are_rejected]
+            self._moved.listed_in_vain = np.union1d(self._moved.listed_in_vain, in_vain)
         for plan, count in zip(batch.plans, self._counts, strict=True):
             numbers = batch.numbers(plan, self._scope)
+            is_elsewhere = (accounts == moves.FILTERED) & batch.judged.wanted[plan.number]
             if (is_counted := chosen & (numbers > 0)).any():
                 counts |= is_counted
                 count.add(batch.rows(plan, self._scope, chosen))
             self._context.found.moves[plan.name]["voided"] += int(numbers[is_voided].sum())
-            self._of_recount[plan.name].append(Side.of(batch.origins, numbers * (chosen | is_voided), accounts))
+            self._of_recount[plan.name].append(
+                Side.of(
+                    batch.origins, numbers * (chosen | is_voided), np.where(is_elsewhere, moves.ELSEWHERE, accounts)
+                )
+            )
         return counts
 
     def _note_job(self, batch: Batch) -> None:
@@ -338,6 +350,7 @@ class Recounting:
         while self._of_recount:
             name, sides = self._of_recount.popitem()
             self._context.found.moves[name].update(moves.moves(self._of_job[name], sides, is_job_whole=is_whole))
+            self._moved.add(self._of_job[name], sides)
         self._of_job.clear()
 
     def counts_after(self, positions: Positions) -> bool:

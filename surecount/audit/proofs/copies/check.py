@@ -22,7 +22,7 @@ import numpy as np
 from surecount.audit.books.copy_books import Cases, CopyBooks, CopyQuestion
 from surecount.audit.books.report import Flow
 from surecount.audit.dedup.arrivals import Arrivals, offsets_of
-from surecount.audit.dedup.events import CLEAN, EVENTS
+from surecount.audit.dedup.events import CLEAN, EVENTS, NOWHERE
 from surecount.audit.outputs.offsets.matching import U64, are_repeated
 from surecount.audit.outputs.offsets.origins import OFFSET_BITS, Origins, PathwayPartitions
 from surecount.audit.proofs.adjustments.records import Numbers, judge, within
@@ -243,10 +243,18 @@ class CopyCheck:
         if self._pipeline.has_ingest:  # a first record only seems dropped if its clean one was skipped
             self._shared_from = int(timestamps[dropped.rows[is_first]].min(initial=self._shared_from))
         self._sent_again += int((is_sent_again & shared.records["is_asked"][dropped.rows]).sum())
+        # A record of a wrong clock is rejected as too old. Its event is then sent again, in another window, of course.
+        is_sent_again |= self._are_too_old(shared.records["origin"][dropped.rows], events)
         has_other_window = shared.differ_in("windows", dropped) & ~is_taken_out & ~is_sent_again
         self._other_window.add(shared.records, dropped.only(has_other_window & ~has_other_values))
         firsts = shared.records["timestamp"][dropped.counting[is_taken_out]]
         self._firsts_from = int(firsts.min(initial=self._firsts_from))
+
+    def _are_too_old(self, origins: Origins, events: Rows) -> Mask:
+        """Whether each of some valid records was rejected for its age. Behind an ingest job, ``events`` lacks these."""
+        if self._pipeline.has_ingest:
+            return ~np.isin(origins, events["origin"])
+        return np.isin(origins, events["origin"][events["found"] == NOWHERE])
 
     def _note_counted_twice(self, shared: SharedIds) -> None:
         horizon_ms, remember_ms = self._truth.spec.horizon_ms, self._pipeline.source.remember or 0

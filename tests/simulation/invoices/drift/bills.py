@@ -111,6 +111,10 @@ class Bills:
             raise Fault(f"{command} asks for a recount after a deploy: {refusal.kind}", refusal.text)
         if refusal.commands("rejects dismiss"):
             self._rejects.settle(refusal)
+        elif refusal.commands("rejects count"):  # all newer events are rejected, so the month has not ended
+            self._rejects.catch_up()
+            self._producers.send_ordinary()
+            self._terminal.wait_for_jobs()
         elif COPIES in refusal.codes:
             self._count_once(refusal)
         elif command == "query" and (recounts := refusal.commands("recount")):  # a late event has a mark

@@ -8,8 +8,9 @@ import random
 import pytest
 
 from surecount import Retry
+from surecount.answers.explain.batches import Batch
 from surecount.answers.explain.engine_judge import EngineJudge
-from surecount.answers.explain.judging import Batch, Judge
+from surecount.answers.explain.judging import Judge
 from surecount.answers.explain.records import Question
 from surecount.audit.records.rules import Envelope
 from surecount.cluster.kafka.reader import NoAnswerError
