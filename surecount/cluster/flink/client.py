@@ -29,6 +29,15 @@ def versions(environment: dict[str, str]) -> dict[str, str]:
     }
 
 
+def direct_to_workers(environment: Mapping[str, str]) -> dict[str, str]:
+    """The variable that keeps gRPC from asking a proxy for the connections between Python workers and their JVM.
+
+    All other libraries, and gRPC for all other hosts, still follow the proxy in ``environment``.
+    """
+    others = environment.get("no_grpc_proxy") or environment.get("no_proxy")  # gRPC reads only the first that is set
+    return {"no_grpc_proxy": ",".join(filter(None, [others, "localhost,127.0.0.1,::1"]))}
+
+
 def client_environment() -> dict[str, str]:
     """The environment for the command line of the Flink installation in FLINK_HOME."""
     home = os.environ.get("FLINK_HOME")

@@ -15,6 +15,7 @@ from urllib.parse import urlsplit
 
 from surecount._util.waiting import WaitTimeoutError, wait_until
 from surecount.cluster.flink import s3
+from surecount.cluster.flink.client import direct_to_workers
 from surecount.cluster.flink.code import program
 from surecount.cluster.flink.rest import Flink, innermost
 from surecount.cluster.flink.run_ledger import Run, TakenError
@@ -175,6 +176,7 @@ def run_locally(pipeline: Pipeline, environment: dict[str, str], job: Job, run: 
     ]  # fmt: skip
     # Workers are processes, as on a cluster. By default, they would be threads of the program that has built the job.
     variables = environment | variables_of(run, (), folder) | {"_python_worker_execution_mode": "process"}
+    variables |= direct_to_workers(environment)
     done = subprocess.run(command, env=variables, capture_output=True, text=True, check=False)
     if done.returncode != 0:
         cause = innermost(done.stdout) if "Caused by: " in done.stdout else _error_lines(done.stdout + done.stderr)

@@ -11,6 +11,7 @@ import requests
 from requests.adapters import HTTPAdapter
 from urllib3.util import create_urllib3_context
 
+from surecount._util.hosts import is_this_machine
 from surecount._util.tls import accepting_usual_authorities
 
 
@@ -38,4 +39,6 @@ class LookSession(requests.Session):
         key = server.scheme, server.netloc, stream, verify, cert
         if key not in self._merged:
             self._merged[key] = super().merge_environment_settings(url, proxies, stream, verify, cert)
+            if is_this_machine(server.hostname or ""):  # a proxy would ask its own machine
+                self._merged[key]["proxies"] = {}
         return self._merged[key]

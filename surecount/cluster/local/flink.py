@@ -21,6 +21,7 @@ from urllib.parse import urlsplit
 
 import requests
 
+from surecount.cluster.flink.client import direct_to_workers
 from surecount.cluster.flink.rest_session import LookSession
 from surecount.cluster.flink.rest_tls import RestTls
 from surecount.cluster.local import jvm, python_workers
@@ -218,6 +219,7 @@ def _flink_variables(layout: Layout) -> dict[str, str]:
         "FLINK_CONF_DIR": str(layout.conf),
         "FLINK_LOG_DIR": str(layout.logs),
         "FLINK_IDENT_STRING": "surecount",  # in the name of the client's log
+        **direct_to_workers(os.environ),
     }
 
 

@@ -242,9 +242,9 @@ def test_one_look_takes_the_proxy_of_each_server_and_asks_for_the_jobs_once(pair
     proxy, direct = pair
     proxy.body = direct.body = b'{"jobs": []}'
     monkeypatch.setenv("http_proxy", proxy.url)
-    monkeypatch.setenv("no_proxy", "localhost")
-    with Flink(f"http://{ports.HOST}:1,{direct.url.replace(ports.HOST, 'localhost')}").one_look() as look:
+    monkeypatch.setenv("no_proxy", "")  # loopback needs no entry
+    with Flink(f"http://flink.invalid:1,{direct.url}").one_look() as look:
         assert look.jobs() == look.jobs() == []
         assert look.out_of_service() == {}
-    assert proxy.requests == [f"GET http://{ports.HOST}:1{path}" for path in ("/jobs/overview", "/overview")]
+    assert proxy.requests == [f"GET http://flink.invalid:1{path}" for path in ("/jobs/overview", "/overview")]
     assert direct.requests == ["GET /overview"]

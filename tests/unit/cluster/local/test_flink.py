@@ -80,3 +80,13 @@ def test_the_cluster_never_gives_a_job_up() -> None:
 def test_host_and_port_of_a_taskmanager_are_read_from_its_rpc_address() -> None:
     path = "pekko.tcp://flink@taskmanager-1:43357/user/rpc/taskmanager_0"
     assert flink.rpc_address(path) == ("taskmanager-1", 43357)
+
+
+@pytest.mark.parametrize(("others", "expected"), [("", ""), (".corp.example", ".corp.example,")])
+def test_workers_reach_their_jvm_without_a_proxy(tmp_path, monkeypatch, others, expected):
+    monkeypatch.delenv("no_grpc_proxy", raising=False)
+    monkeypatch.setenv("no_proxy", others)
+    layout = Layout(tmp_path)
+    flink.write_conf(layout, {})
+    process = flink.taskmanager(Path("java"), layout, "taskmanager-1", flink.Resources((), ()))
+    assert process.env["no_grpc_proxy"] == f"{expected}localhost,127.0.0.1,::1"
