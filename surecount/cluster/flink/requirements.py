@@ -46,6 +46,15 @@ def check(file: Path) -> None:
         )
 
 
+def are_installed(file: Path) -> bool:
+    """Whether a file passes :func:`check`, so that pip would add nothing to this Python."""
+    try:
+        check(file)
+    except SurecountError:
+        return False
+    return True
+
+
 def _pins(file: Path) -> Iterator[Requirement]:
     """Read the packages of a file. No message repeats a line, which may have a password."""
     for number, line in _lines(file):

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import psutil
 
+from surecount._util.places import PROJECT
 from surecount._util.private_parts import listed
 from surecount.cluster.local import fork_server
 from surecount.cluster.local.layout import Layout
@@ -15,11 +16,21 @@ _SERVER = str(Path(fork_server.__file__).resolve())
 _MODULE, _MAIN = (part.owner for part in listed("python", "stack"))
 # What the workers of Flink import, and the slowest libraries of surecount's own functions.
 _PRELOADED = (_MAIN, "pyarrow.compute", "pyarrow.json", "orjson")
+# A job's PYTHONPATH has the part of surecount that workers need, which would hide this module.
+_COMMAND = """#!/bin/sh
+if [ "$1 $2 $3" = "-m pip install" ]; then
+    PYTHONPATH="{project}${{PYTHONPATH:+:$PYTHONPATH}}" exec "{python}" -Pm surecount.cluster.local.installed_first "$@"
+fi
+exec "{python}" -IS "{server}" "$@"
+"""
 
 
 def write_command(layout: Layout) -> None:
-    """Write the command for ``python.executable``: Python, but from the fork server if that answers."""
-    layout.python.write_text(f'#!/bin/sh\nexec "{sys.executable}" -IS "{_SERVER}" "$@"\n', encoding="utf-8")
+    """Write the command for ``python.executable``: Python, but from the fork server if that answers.
+
+    It runs pip only for packages that this Python lacks.
+    """
+    layout.python.write_text(_COMMAND.format(project=PROJECT, python=sys.executable, server=_SERVER), encoding="utf-8")
     layout.python.chmod(0o755)
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import subprocess
 import sys
 from pathlib import Path
@@ -11,6 +12,7 @@ import pytest
 
 from surecount.cluster.local import fork_server, python_workers
 from surecount.cluster.local.layout import Layout
+from tests.support.wheels import install
 
 BOOT = "pyflink.fn_execution.beam.beam_boot"
 
@@ -26,6 +28,22 @@ def test_the_command_is_plain_python_if_no_fork_server_answers(tmp_path: Path) -
         check=True,
     )
     assert done.stdout == f"{sys.prefix} ['a b']\n"
+
+
+@pytest.mark.parametrize(("pinned", "needs_pip"), [("1.0", False), ("0.9", True)])
+def test_pip_runs_only_for_a_version_that_is_not_installed(tmp_path, pinned, needs_pip):
+    layout, site, file = Layout(tmp_path), tmp_path / "site", tmp_path / "requirements.txt"
+    layout.conf.mkdir()
+    python_workers.write_command(layout)
+    install(site, "rate_card", "1.0")
+    install(site, "pip", "1.0", "raise SystemExit('the index is down')")
+    install(site, "surecount", "1.0")  # as the part of it that travels with a job
+    file.write_text(f"rate_card=={pinned}\n")
+    done = subprocess.run(
+        [layout.python, "-m", "pip", "install", "--ignore-installed", "-r", file, "--prefix", tmp_path / "packages"],
+        env=os.environ | {"PYTHONPATH": str(site)}, capture_output=True, text=True, check=False,
+    )  # fmt: skip
+    assert (done.returncode, done.stderr) == ((1, "the index is down\n") if needs_pip else (0, ""))
 
 
 @pytest.mark.parametrize(
