@@ -272,6 +272,8 @@ class Folder:
             kind = DeniedError
         elif _may_pass(error):
             kind = OutageError
+        if isinstance(error, OSError) and error.errno in (errno.ENOSPC, errno.EDQUOT):
+            return kind(f"{self.uri} cannot be written: {why}", "make room on that disk")
         return kind(
             f"{self.uri} cannot be reached from this machine: {why}",
             s3.hint_for(why) if s3.is_s3(self.uri) else "let this user read and write that folder on this machine",

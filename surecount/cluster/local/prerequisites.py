@@ -20,6 +20,8 @@ from surecount.errors import SurecountError
 JAVA_VERSION = 25
 """The version that builds the jars, runs a local stack and Flink's client, and that the image has."""
 MIN_FREE_BYTES = 1024**3
+MIN_FREE_BYTES_OF_FLINK = 256 * 1024**2
+"""Flink unpacks jars and RocksDB's library at each start."""
 
 _INSTALL_JAVA = f"install a JDK {JAVA_VERSION} (Debian 13: openjdk-{JAVA_VERSION}-jdk) and point JAVA_HOME at it"
 
@@ -116,11 +118,12 @@ def find_monitoring() -> dict[str, Path]:
     return {name: Path(path) for name, path in found.items() if path is not None}
 
 
-def check_disk(directory: Path) -> None:
-    """Raise SurecountError if less than 1 GiB is free: a full disk stops a broker in the middle of a write."""
+def check_disk(directory: Path, *, has_kafka: bool = True) -> None:
+    """Raise SurecountError if too little is free. A full disk stops a broker in the middle of a write."""
+    needed = MIN_FREE_BYTES if has_kafka else MIN_FREE_BYTES_OF_FLINK
     free = shutil.disk_usage(directory).free
-    if free < MIN_FREE_BYTES:
+    if free < needed:
         raise SurecountError(
             f"only {free / 1024**2:.0f} MiB are free in {directory}",
-            "free 1 GiB, or choose a folder on another disk with --dir",
+            f"free {needed >> 20:,} MiB, or choose a folder on another disk with --dir",
         )

@@ -224,7 +224,6 @@ class Stack:
                 self.directory.chmod(private.FOLDER_MODE)
         except OSError as error:
             raise SurecountError(f"{self.directory}: {error.strerror}", "choose another --dir") from error
-        check_disk(self.directory)
         with self._lock():
             if SUPERVISOR in self.processes():
                 raise StackRunsError(
@@ -232,6 +231,8 @@ class Stack:
                     "see `surecount status`; stop it with `surecount down`, or choose another --dir",
                 )
             processes.stop(self.directory)  # left by an earlier supervisor that was killed
+            self._remove_working_state()
+            check_disk(self.directory, has_kafka=kafka)
             try:
                 stack = prepare(java, self._layout, wanted)
                 self._start_supervisor()
@@ -304,6 +305,12 @@ class Stack:
                     "wait for it to end",
                 ) from error
             yield
+
+    def _remove_working_state(self) -> None:
+        """Remove what killed TaskManagers have left. No start uses it, and it may be what fills the disk."""
+        pattern = self._layout.scratch("taskmanager-*")
+        for scratch in pattern.parent.glob(pattern.name):
+            shutil.rmtree(scratch, ignore_errors=True)
 
     def _start_supervisor(self) -> None:
         owner = [str(os.getpid())] if self._is_owned else []

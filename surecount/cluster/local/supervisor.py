@@ -15,6 +15,7 @@ import signal
 import subprocess
 import sys
 import threading
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from types import FrameType
@@ -95,6 +96,7 @@ class Supervisor:
             log.info("stopped %s", ", ".join(processes.stop(self._layout.root)))
 
     def _watch(self) -> None:
+        is_outdated = False
         while not self._stopping.is_set():
             if not self._layout.stack_file.exists():
                 log.warning("%s is gone: stopping", self._layout.stack_file)
@@ -103,8 +105,11 @@ class Supervisor:
                 log.warning("process %d is gone: stopping", self._owner.pid)
                 return
             changed = [self._check(child) for child in self._children]
-            if any(changed):
-                self._write_state()
+            is_outdated |= any(changed)
+            if is_outdated:
+                with suppress(OSError):  # the processes have to outlast a full disk
+                    self._write_state()
+                    is_outdated = False
             self._stopping.wait(POLL_S)
 
     def _check(self, child: Child) -> bool:
@@ -124,17 +129,11 @@ class Supervisor:
 
     def _start(self, child: Child) -> None:
         spec = child.spec
-        scratch = Path(spec.scratch)
         has_helper = child.helper is not None and child.helper.poll() is None
-        scratch.mkdir(parents=True, exist_ok=True)
-        for path in scratch.iterdir():
-            if path.is_dir() and not path.is_symlink():
-                shutil.rmtree(path)
-            elif not (has_helper and path.is_socket()):
-                path.unlink()
         environ = {**processes.stack_environment(self._layout.root, spec.name), **spec.env}
         child.started, child.since = clock.monotonic(), clock.now_s()
         try:
+            _empty(Path(spec.scratch), keeps_sockets=has_helper)
             with Path(spec.output).open("ab") as output:
                 child.process = subprocess.Popen(
                     spec.argv,
@@ -188,10 +187,20 @@ class Supervisor:
         save_observed(self._layout.state_file, Observed(os.getpid(), seen))
 
 
+def _empty(scratch: Path, *, keeps_sockets: bool) -> None:
+    scratch.mkdir(parents=True, exist_ok=True)
+    for path in scratch.iterdir():
+        if path.is_dir() and not path.is_symlink():
+            shutil.rmtree(path)
+        elif not (keeps_sockets and path.is_socket()):
+            path.unlink()
+
+
 def roll(output: Path) -> None:
     """Move a large output file aside. The process continues to append to the emptied file."""
     if output.exists() and output.stat().st_size > MAX_OUTPUT_BYTES:
-        shutil.copyfile(output, output.with_name(output.name + ".1"))
+        with suppress(OSError):  # on a full disk, the room is worth more than old output
+            shutil.copyfile(output, output.with_name(output.name + ".1"))
         os.truncate(output, 0)
 
 

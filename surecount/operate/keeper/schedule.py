@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from surecount.cluster.flink.rest import FlinkJob
+from surecount.cluster.flink.rest import RUNNING_STATES, FlinkJob
 
 REFUSED = 1
 """The exit code of an attempt that the next one is unlikely to change."""
@@ -14,6 +14,8 @@ CANCELLED_S = 60.0
 _WAITS_S = {"FAILED": 0.0, "CANCELED": CANCELLED_S}
 _PAUSES_S = (2.0, 60.0)
 _PAUSES_AFTER_REFUSAL_S = (60.0, 3600.0)
+_LONGEST_WITHOUT_JOB_S = 120.0
+"""A start may be refused for a cause that passes, such as a full disk, and nothing counts meanwhile."""
 
 
 @dataclass
@@ -50,6 +52,8 @@ class Schedule:
         # Otherwise each attempt whose job fails would cause the next at once.
         self._ended = {job.id: float("inf") for job in jobs if job.state in _WAITS_S}
         first_s, longest_s = _PAUSES_AFTER_REFUSAL_S if exit_code == REFUSED else _PAUSES_S
+        if not any(job.state in RUNNING_STATES for job in jobs):
+            longest_s = min(longest_s, _LONGEST_WITHOUT_JOB_S)
         self._pause_s = min(max(2 * self._pause_s, first_s), longest_s)
         self.due_s = now_s + self._pause_s
         return self._pause_s

@@ -60,6 +60,18 @@ def test_a_killed_process_is_restarted_and_its_children_are_reaped(start: Start)
     assert observed.processes["taskmanager-1"].exit_code == -signal.SIGKILL
 
 
+def test_processes_are_restarted_while_the_state_cannot_be_written(start):
+    stack = start({"taskmanager-1": "exec sleep 1000"})
+    state_file, before = Layout(stack.directory).state_file, stack.processes()
+    draft = state_file.with_name(f".{state_file.name}.{before['supervisor']}")
+    draft.mkdir()  # the write fails, as on a full disk
+    pid = wait_until(stack.taskmanagers, 10, "the process")["taskmanager-1"]
+    os.kill(pid, signal.SIGKILL)
+    wait_until(lambda: stack.taskmanagers().get("taskmanager-1", pid) != pid, 10, "a restart", seen=stack.processes)
+    draft.rmdir()
+    wait_until(lambda: load_observed(state_file).processes["taskmanager-1"].restarts == 1, 10, "the state")
+
+
 @full_suite_only
 def test_a_helper_and_its_socket_outlive_a_restart(start: Start) -> None:
     stack = start({"taskmanager-1": "exec sleep 1000"}, ("sleep", "1000"))

@@ -39,6 +39,15 @@ def test_a_cancelled_job_gets_one_unless_a_command_starts_its_successor():
     assert not followed.is_due(1 + CANCELLED_S, PID, [job("RUNNING", 2), job("CANCELED")])
 
 
+def test_only_a_job_that_counts_allows_long_pauses_between_refusals():
+    def last_pause_s(jobs):
+        schedule = Schedule()
+        return [schedule.attempted(0, REFUSED, jobs) for _ in range(10)][-1]
+
+    assert last_pause_s([job("RUNNING")]) == 3_600
+    assert last_pause_s([job("FAILED")]) == last_pause_s([]) == 120
+
+
 @given(st.lists(st.sampled_from([REFUSED, 2, -9]), min_size=1, max_size=20))
 def test_failed_attempts_are_repeated_after_their_pause_and_no_sooner(exit_codes):
     schedule, now_s, jobs = Schedule(), 0.0, []
