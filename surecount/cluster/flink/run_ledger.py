@@ -1,7 +1,7 @@
 """The run ledger: which run of a job started from which snapshot, with which configuration and code.
 
 The ledger is the folder ``LEDGER`` in Flink's savepoint folder, so every machine that can read the snapshots has it.
-Each event is a small JSON file. Files are created exclusively and never changed:
+Each event is a small JSON file. Files are created exclusively, and change only if their folder has moved:
 
 - ``ledger.json``: the ledger's random id, written before the first run. Job ids are derived from it.
 - ``000001-run-JOBID.json``: a :class:`Run`, written before the job is submitted.
@@ -28,7 +28,7 @@ import hashlib
 import json
 import re
 import zipfile
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import asdict, dataclass, field, fields, replace
 from functools import lru_cache
@@ -417,6 +417,17 @@ class Ledger:
         """The job ids of all runs. Also works during a recovery."""
         return {run.job_id for run in self._runs(self._folder.files())}
 
+    def rename_snapshots(self, present: Callable[[str], str]) -> bool:
+        """Replace the path of each snapshot by its ``present`` one. Returns whether one has changed."""
+        has_changed = False
+        for name in filter(_FILE.fullmatch, self._folder.files()):
+            content = self._read(name)
+            renamed = content | {key: present(content[key]) for key in ("snapshot", "adopted") if content.get(key)}
+            if renamed != content:
+                self._folder.write(name, _encoded(renamed))
+                has_changed = True
+        return has_changed
+
     def copy_events(self, to: Ledger) -> None:
         """Copy all files except the ledger's id and recovery marks, so that new runs there get other job ids."""
         for name in self._folder.files():
@@ -445,7 +456,7 @@ class Ledger:
         return content
 
     def _create(self, name: str, content: dict[str, Any]) -> bool:
-        return self._folder.create(name, json.dumps(content, indent=2, sort_keys=True).encode() + b"\n")
+        return self._folder.create(name, _encoded(content))
 
     def _create_or_match(self, name: str, content: dict[str, Any], other: str, hint: str = _SEE_JOBS) -> None:
         """Create a file. Raises TakenError if it exists with other content; a different time does not count."""
@@ -454,6 +465,10 @@ class Ledger:
         wanted = {**json.loads(json.dumps(content)), "at_ms": None}
         if {**self._read(name), "at_ms": None} != wanted:
             raise TakenError(f"{other}: {self._folder.uri}/{name}", hint)
+
+
+def _encoded(content: dict[str, Any]) -> bytes:
+    return json.dumps(content, indent=2, sort_keys=True).encode() + b"\n"
 
 
 def is_of_a_ledger(name: str, job_id: str) -> bool:

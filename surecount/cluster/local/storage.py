@@ -9,7 +9,7 @@ from urllib.parse import unquote
 
 from surecount._util.private import make_folder
 from surecount.cluster.flink import s3
-from surecount.cluster.flink.snapshots import CHECKPOINT_DIR, SAVEPOINT_DIR
+from surecount.cluster.flink.snapshots import CHECKPOINT_DIR, SAVEPOINT_DIR, Folders
 from surecount.cluster.flink.storage import Folder, uri_of
 from surecount.cluster.local.layout import FLINK_PLUGINS, flink_home
 from surecount.cluster.local.prerequisites import check_path
@@ -62,6 +62,11 @@ class Storage:
     def folders(self) -> dict[str, str]:
         """Flink's settings for its two folders."""
         return {setting: self.folder.folder(name).uri for setting, name in _SUBFOLDERS.items()}
+
+    def snapshots(self) -> Folders:
+        """The two folders, as Flink will name them."""
+        uris = self.folders()
+        return Folders(savepoints=Folder(uris[SAVEPOINT_DIR]), checkpoints=Folder(uris[CHECKPOINT_DIR]))
 
     def settings(self) -> dict[str, str]:
         """The settings with which Flink reaches the store that commands reach. Both take their keys from variables."""

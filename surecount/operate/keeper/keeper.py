@@ -9,8 +9,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from surecount._util import clock
+from surecount.cluster.flink.relocation import relocate
 from surecount.cluster.flink.rest import RUNNING_STATES, Flink, FlinkJob
-from surecount.cluster.flink.run_ledger import Ledger
+from surecount.cluster.flink.run_ledger import LEDGER, Ledger
 from surecount.cluster.flink.snapshots import Folders
 from surecount.cluster.local import parts
 from surecount.cluster.local.storage import Storage
@@ -46,12 +47,14 @@ class Keeper:
         self._flink = OwnFlink(directory, storage)
         self._lease = Lease(storage.folder.folder(_LEASES).folder(name))
         self._schedule = Schedule()
+        self._has_tried_stop = False
 
     @contextmanager
     def flink(self) -> Iterator[None]:
         """Wait for the lease, and run Flink during the block. Raises SurecountError."""
         self._lease.take(self._tell_of_holder)
         with self._lease.renewed():
+            self._follow_the_folder()
             self._start_flink()
             try:
                 job = default_job(self._name, 1, "aggregate")
@@ -69,6 +72,7 @@ class Keeper:
         while not stopping.is_set():
             self._look(stopping)
             clock.wait(stopping, _LOOK_S)
+        self._stop_jobs()  # while the other parts end: one after the other, they could outlast a grace period of 30 s
 
     def _look(self, stopping: threading.Event) -> None:
         self._check_lease()
@@ -94,6 +98,14 @@ class Keeper:
         if pause_s is not None and not has_to_stop():
             self._tell(f"{parts.outcome_of(code)}; it tries again in {pause_s:g} s")
 
+    def _follow_the_folder(self) -> None:
+        """Other pipelines in the folder are left alone: their processes may see it under another path."""
+        folders = self._storage.snapshots()
+        for ledger in folders.savepoints.folder(LEDGER).folders():
+            job = job_name(ledger.name)
+            if job is not None and job.pipeline == self._name and relocate(folders, ledger.name):
+                self._tell(f"the snapshots of {ledger.name} have moved to {self._storage.folder.uri}")
+
     def _start_flink(self) -> None:
         began_s = clock.monotonic()
         self._tell("starting Flink")
@@ -102,6 +114,9 @@ class Keeper:
 
     def _stop_jobs(self) -> None:
         """Without a savepoint nothing is lost, but the last output stays uncommitted until the next start."""
+        if self._has_tried_stop:
+            return
+        self._has_tried_stop = True
         if self._lease.is_lost or not any(job.state in RUNNING_STATES for job in self._jobs() or ()):
             return
         until_s = clock.monotonic() + _STOP_S
