@@ -102,6 +102,7 @@ class Project:
 
     def __init__(self, folder, name, servers):
         self.folder, self.name = folder, name
+        self.logs = folder
         self.file = folder / "meter.toml"
         self.file.write_text(PIPELINE.replace("NAME", name).replace("KAFKA", servers))
         (folder / "prices.py").write_text(PRICES)
@@ -116,8 +117,8 @@ class Project:
         return run_command(self.folder, *command.split(), self.file.name, *arguments, **options)
 
     @contextmanager
-    def serving(self, *options):
-        served = Served(self, options)
+    def serving(self, *options, **variables):
+        served = Served(self, options, variables)
         try:
             yield served
         finally:
@@ -126,15 +127,15 @@ class Project:
 
 
 class Served:
-    """A `surecount serve` with these options. It can be started again."""
+    """A `surecount serve` with these options and environment variables. It can be started again."""
 
-    def __init__(self, project, options):
-        self._project, self._options = project, options
+    def __init__(self, project, options, variables):
+        self._project, self._options, self._variables = project, options, variables
         taken = set()
         self._port, self._metrics_port = ports.pick(taken), ports.pick(taken)
         named = [option.removeprefix("--dir=") for option in options if option.startswith("--dir=")]
         self.directory = project.folder / (named or [".surecount"])[0]
-        self.log = project.folder / f"serve-{self._port}.log"
+        self.log = project.logs / f"serve-{self._port}.log"
         self.start()
 
     def start(self):
@@ -143,7 +144,8 @@ class Served:
             self._read_to = log.tell()
             self.process = subprocess.Popen(
                 [*COMMAND, "serve", self._project.file.name, *addresses, *self._options],
-                cwd=self._project.folder, stdout=log, stderr=log, env=os.environ | {"COLUMNS": "200"},
+                cwd=self._project.folder, stdout=log, stderr=log,
+                env=os.environ | {"COLUMNS": "200"} | self._variables,
             )  # fmt: skip
 
     def wait_for(self, text):
