@@ -44,6 +44,8 @@ GENERATION_HEADER = "surecount.generation"
 """On a marker: the generation of its entry, from 2 on."""
 PUBLISHED_HEADER = "surecount.published"
 """On the records of ``aggregate.publish``: the name of the pipeline."""
+PUBLISHED_OF_HEADER = "surecount.published_of"
+"""On the same records: the aggregate, and the offsets up to which the row has its corrections, as JSON."""
 
 _PRODUCER_PREFIX = "producer."
 _RENAMED = re.compile(r"(?:producer\.)+surecount\.", re.DOTALL)

@@ -152,7 +152,7 @@ def test_a_new_database_that_lacks_old_results_leaves_their_rows(simulate):
     owner.command("view", "--once")
     [lacking, _] = owner.ask("query", "daily", "--key", "customer=ada", expect=1)["rows"]
     assert (lacking["sum"]["amount"], lacking["incomplete"]) == (1, True)
-    assert owner.amounts() == {1: 500, 6: 7}
+    assert owner.amounts() == {1: 501, 6: 7}
 
 
 def test_keep_deletes_nothing_there_not_even_of_a_backlog(simulate):

@@ -6,7 +6,7 @@ from tests.support.pipelines import read_committed
 
 
 def table_of(messages):
-    """The newest value of each key. Asserts that no version of a key follows a greater one."""
+    """The newest value of each key, unless it is emptied. Asserts that no version of a key follows a greater one."""
     table, versions = {}, {}
     for message in messages:
         if message.value() is None:
@@ -14,9 +14,10 @@ def table_of(messages):
             continue
         row = table[message.key()] = json.loads(message.value())
         assert json.loads(message.key()).items() <= row.items()
-        assert row["version"] >= versions.get(message.key(), 0), row
-        versions[message.key()] = row["version"]
-    return [*table.values()]
+        place = message.partition(), message.key()
+        assert row["version"] >= versions.get(place, 0), row
+        versions[place] = row["version"]
+    return [row for row in table.values() if row["count"]]
 
 
 def published(pipeline, aggregate):

@@ -50,6 +50,7 @@ class Entry:
     - ``updated_at``: the column with the time of a row's last change.
     - ``exact``: for the column of each amount, the one that has all its digits in SQLite.
     - ``kept_since``: its windows that ended by this time are deleted. It is empty until one is.
+    - ``published``: the topics to which a view has been told to publish it, also if the pipeline no longer names them.
     """
 
     name: str
@@ -66,6 +67,7 @@ class Entry:
     updated_at: str = ""
     exact: Mapping[str, str] = field(default_factory=dict)
     kept_since: str = ""
+    published: tuple[str, ...] = ()
 
     @property
     def table_names(self) -> tuple[str, ...]:
@@ -88,6 +90,7 @@ class Entry:
         content["parts"] = [(*part, column) for part, column in self.parts.items()]
         content["calendar"], content["adjustment"] = self.calendar, self.adjustment
         content |= {"running": self.running} if self.running else {}
+        content |= {"published": self.published} if self.published else {}
         content |= {"updated_at": self.updated_at, "exact": dict(self.exact), "kept_since": self.kept_since}
         return json.dumps(content | {"partial": self.partial, "identity": self.identity, "types": dict(self.types)})
 
@@ -110,6 +113,7 @@ class Entry:
             updated_at=content["updated_at"],
             exact=content["exact"],
             kept_since=content["kept_since"],
+            published=tuple(content.get("published", ())),
         )
 
     def described(self, aggregate: Aggregate) -> Entry:
@@ -118,6 +122,11 @@ class Entry:
         window = aggregate.calendar
         calendar = None if window is None else {**vars(window), "zone": window.zone_name}
         return replace(self, types={**self.types, **types}, calendar=calendar)
+
+    def with_published(self, names: Mapping[str, str | None]) -> Entry:
+        """Return the entry with those of these topics that have its aggregate's name, and without the others."""
+        own = {topic for topic, name in names.items() if name == self.shape.aggregate}
+        return replace(self, published=tuple(sorted({*self.published} - names.keys() | own)))
 
     def with_sums(self, names: Iterable[Wanted]) -> Entry:
         """Return the entry with columns for these sums and parts, too."""

@@ -362,7 +362,7 @@ class Session:
         usual_ms = self._pipeline.view.keep
         keep_ms = {shape.aggregate: usual_ms for shape in self.store.entries if usual_ms}
         keep_ms |= {aggregate.name: aggregate.keep for aggregate in self._pipeline.aggregate if aggregate.keep}
-        closed = self._publishing.published_until if self._pipeline.published else self._closed_until_all()
+        closed = self._publishing.published_until if self._publishing.has_topics else self._closed_until_all()
         if not keep_ms or not closed or clock.monotonic() - self._expired_s < _EXPIRE_EVERY_S:
             return
         # A drained job closes windows that end in the future.

@@ -150,6 +150,15 @@ def note_types(connection: Connection, tables: Tables, aggregates: Iterable[Aggr
             _change(connection, tables, old, old.described(aggregate))
 
 
+def note_published(connection: Connection, tables: Tables, names: Mapping[str, str | None]) -> dict[Shape, Entry]:
+    """Note the aggregate of some published topics, or None to forget one. Returns all entries."""
+    entries = _locked_entries(connection, tables)
+    for shape, old in entries.items():
+        entries[shape] = old.with_published(names)
+        _change(connection, tables, old, entries[shape])
+    return entries
+
+
 def note_kept(connection: Connection, tables: Tables, times: Mapping[str, str]) -> dict[Shape, Entry]:
     """Note that the windows of some aggregates are deleted up to a time, by their name. Returns all entries.
 

@@ -219,6 +219,13 @@ class Store:
             with self._database.begin(self._connection):
                 layout.note_types(self._connection, self.tables, changed)
 
+    def note_published(self, names: Mapping[str, str | None]) -> None:
+        """Keep the aggregate of some published topics with its tables. None forgets a topic."""
+        if any(entry.with_published(names) != entry for entry in self.entries.values()):
+            with self._database.begin(self._connection):
+                entries = layout.note_published(self._connection, self.tables, names)
+            self.entries = entries
+
     def write(self, batch: Batch, was: Positions, now: Positions) -> None:
         """Add a batch, and move positions from ``was`` to ``now``.
 

@@ -193,6 +193,7 @@ class ViewBooks:
     - ``since``: up to this time, Kafka may have deleted outputs, or the view its rows. Empty if both have all.
     - ``differences``: how many differ
     - ``uncompared``: rows of keys and windows of which Kafka has deleted an output
+    - ``uncompared_published``: rows of published topics whose windows its tables lack
     """
 
     store: str
@@ -201,6 +202,7 @@ class ViewBooks:
     since: str
     differences: int
     uncompared: int = 0
+    uncompared_published: int = 0
 
     @property
     def is_unknown(self) -> bool:
@@ -214,6 +216,8 @@ class ViewBooks:
         rest = f"; {self.uncompared:,} more are not compared, as Kafka has deleted their outputs" * bool(
             self.uncompared
         )
+        if self.uncompared_published:
+            rest += f"; {plural(self.uncompared_published, 'published rows are')} not compared"
         return f"view: {self.store} store {self.database}: {plural(self.rows, 'rows')} of windows: {found}{rest}"
 
 
@@ -382,7 +386,9 @@ class Report:
             "bold red"
             if not self.balanced
             else "yellow"
-            if self.unproven() or self.unchecked or any(one.uncompared for one in self.views)
+            if self.unproven()
+            or self.unchecked
+            or any(one.uncompared or one.uncompared_published for one in self.views)
             else "green"
         )
         if console.is_terminal:

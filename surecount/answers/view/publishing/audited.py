@@ -2,18 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import closing
 from functools import partial
 
 from sqlalchemy import Connection, Table, select
 
 from surecount.answers.view.database import Database
-from surecount.answers.view.entries import COUNT, LATE, shape_of
-from surecount.answers.view.incomplete import read_incomplete_before
+from surecount.answers.view.entries import COUNT, LATE, OPEN, PARTIAL, Entry
 from surecount.answers.view.layout import read_entries
 from surecount.answers.view.migrations import readable
+from surecount.answers.view.publishing.choice import choose
 from surecount.answers.view.publishing.columns import own_names
+from surecount.answers.view.publishing.former import is_readable
 from surecount.answers.view.tables import Namespace, Tables
 from surecount.audit.proofs.view.published import PublishedTables, Row
 from surecount.history.outputs.values import format_ms
@@ -22,35 +23,42 @@ from surecount.model import config
 
 _LONGEST_S = 6 * 3_600
 _ROWS_AT_ONCE = 10_000
+_USUAL_NAMES = (PARTIAL, OPEN, "incomplete", "version")
 
 
 def read_published(pipeline: config.Pipeline, setting: config.Store, scope: Scope | None) -> Iterator[PublishedTables]:
     """Read a database in one transaction, while the caller iterates. Raises UnavailableError."""
-    if not pipeline.published:
-        return
     database = Database(pipeline.name, setting, read_only=True, timeout_s=_LONGEST_S)
     with closing(database), database.snapshot() as connection:
         tables = readable(connection, Tables(Namespace.of(pipeline.name, in_postgres=database.is_postgres)))
-        entries = read_entries(connection, tables)
-        kept_for_all = connection.scalar(select(tables.about.c.kept_since)) or ""
-        for stated in pipeline.aggregate:
-            aggregate = pipeline.spec().by_name[stated.name]
-            if stated.publish is None or (entry := entries.get(shape_of(aggregate))) is None:
+        for topic, name in _aggregates(pipeline, read_entries(connection, tables).values()).items():
+            choice = choose(pipeline, name, connection, tables)
+            if choice is None:  # the view has not run with this aggregate, so nothing can be compared
+                yield PublishedTables(name, topic, (), (), *_USUAL_NAMES, tuple, tuple, _has_none)
                 continue
-            whole_since = read_incomplete_before(connection, tables, aggregate.window) or ""
-            names = own_names(entry)
-            running = tables.running(entry) if stated.running and entry.running else None
+            entry, names = choice.entry, own_names(choice.entry)
             yield PublishedTables(
-                aggregate=stated.name,
-                topic=stated.publish,
+                aggregate=name,
+                topic=topic,
                 key=entry.key,
                 cells=[COUNT, LATE, entry.partial, *entry.measure_columns.values()],
+                partial=entry.partial,
                 open=names.open,
+                incomplete=names.incomplete,
                 version=names.version,
                 closed=partial(_rows, connection, tables.windows(entry)),
-                running=partial(_rows, connection, running),
-                has_window=partial(_has_window, whole_since, max(kept_for_all, entry.kept_since), scope),
+                running=partial(_rows, connection, tables.running(entry) if entry.running else None),
+                has_window=partial(_has_window, choice.incomplete_before, choice.kept_since),
+                is_asked_for=partial(_is_in, scope),
             )
+
+
+def _aggregates(pipeline: config.Pipeline, entries: Iterable[Entry]) -> dict[str, str]:
+    """The aggregate of each topic. That of a removed aggregate is still published, while it exists."""
+    removed = (entry for entry in entries if entry.shape.aggregate not in pipeline.spec().by_name)
+    former = {topic: entry.shape.aggregate for entry in removed for topic in entry.published}
+    former = {topic: name for topic, name in former.items() if is_readable(pipeline, topic)}
+    return former | {topic: name for name, topic in pipeline.published.items()}
 
 
 def _rows(connection: Connection, table: Table | None) -> Iterator[Row]:
@@ -59,6 +67,13 @@ def _rows(connection: Connection, table: Table | None) -> Iterator[Row]:
             yield from rows.mappings()  # type: ignore[misc]
 
 
-def _has_window(whole_since: str, kept_since: str, scope: Scope | None, start: str, end: str) -> bool:
-    is_asked_for = scope is None or format_ms(scope.begin) <= start < format_ms(scope.end)
-    return is_asked_for and start >= whole_since and end > kept_since
+def _has_window(whole_since: str, kept_since: str, start: str, end: str) -> bool:
+    return start >= whole_since and end > kept_since
+
+
+def _has_none(_start: str, _end: str) -> bool:
+    return False
+
+
+def _is_in(scope: Scope | None, start: str) -> bool:
+    return scope is None or format_ms(scope.begin) <= start < format_ms(scope.end)

@@ -5,8 +5,10 @@ from __future__ import annotations
 from typing import Literal
 
 from surecount.answers.view.database import Database
+from surecount.answers.view.publishing.former import former_topics
 from surecount.answers.view.publishing.publisher import Publisher
 from surecount.answers.view.store import Store
+from surecount.errors import DeniedError, SurecountError
 from surecount.model.config import Pipeline
 
 Duty = Literal["none", "once", "follow"]
@@ -23,6 +25,7 @@ class Publishing:
         self._pipeline, self._database, self._store = pipeline, database, store
         self._duty = "none" if store.is_aside else duty
         self._publishers: list[Publisher] = []
+        self._has_begun = False
         self._noted: tuple[int, str] | None = None
         self.published_until = ""
         if self._duty == "once":
@@ -31,7 +34,15 @@ class Publishing:
     @property
     def is_on_duty(self) -> bool:
         """Whether :meth:`step` has anything to do."""
-        return bool(self._publishers)
+        return self._has_begun and self.has_topics
+
+    @property
+    def has_topics(self) -> bool:
+        """Whether this view or another one publishes from these tables."""
+        return bool(self._pipeline.published or self._publishers or self._noted_topics())
+
+    def _noted_topics(self) -> list[str]:
+        return [topic for entry in self._store.entries.values() for topic in entry.published]
 
     @property
     def is_done(self) -> bool:
@@ -46,11 +57,21 @@ class Publishing:
                 self._begin()
 
     def _begin(self) -> None:
-        names = self._pipeline.published
-        self._publishers = [Publisher(self._pipeline, name, self._database, self._store) for name in names]
+        pipeline = self._pipeline
+        names = {topic: name for name, topic in pipeline.published.items()} | former_topics(pipeline, self._store)
+        self._store.note_published(dict.fromkeys(self._noted_topics()) | names)
+        self._has_begun = True
+        self._publishers = [
+            Publisher(pipeline, name, topic, self._database, self._store) for topic, name in names.items()
+        ]
+
+    def _drop(self, publisher: Publisher) -> None:
+        self._publishers.remove(publisher)
+        publisher.close()
 
     def close(self) -> None:
         """Stop publishing."""
+        self._has_begun = False
         while self._publishers:
             self._publishers.pop().close()
 
@@ -61,14 +82,36 @@ class Publishing:
         """
         # Other results of that window may be committed a moment later. So it counts only after the next round.
         self._noted = self._noted or (self._store.clock_ms(), closed_until)
-        is_once = self._duty == "once"
-        for publisher in self._publishers:
-            if is_once and publisher.published_ms:
+        for publisher in [*self._publishers]:
+            try:
+                self._step(publisher, complete_ms)
+            except SurecountError as error:
+                # A former topic may have another use by now, or other rights. That must not end the view.
+                is_lasting = type(error) is SurecountError or isinstance(error, DeniedError)
+                if not (publisher.is_former and is_lasting):
+                    raise
+                self._drop(publisher)
                 continue
-            if not publisher.is_leading and (is_once or publisher.may_take_over()):
-                publisher.take_over()
-            if publisher.is_leading:
-                publisher.publish(complete_ms, is_last=is_once)
+            # In a new database, a removed aggregate gets its tables only with its first result.
+            self._store.note_published({publisher.topic: None if publisher.has_ended else publisher.aggregate})
+            if publisher.has_ended:
+                self._drop(publisher)
+        if self._duty == "once" and self.is_done:
+            for publisher in self._publishers:
+                if publisher.refusal is not None:
+                    raise publisher.refusal
         leading = [publisher.published_ms for publisher in self._publishers if publisher.is_leading]
         if min([complete_ms, *leading]) >= self._noted[0]:
             self.published_until, self._noted = self._noted[1], None
+
+    def _step(self, publisher: Publisher, complete_ms: int) -> None:
+        is_once = self._duty == "once"
+        if is_once and publisher.published_ms:
+            return
+        if not publisher.is_leading:
+            if (is_once and not publisher.is_former) or publisher.may_take_over():
+                publisher.take_over()
+            elif is_once and not publisher.has_ended:
+                self._drop(publisher)  # the file of the view that holds it may still name it
+        if publisher.is_leading:
+            publisher.publish(complete_ms, is_last=is_once)

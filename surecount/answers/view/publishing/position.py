@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Sequence
 from dataclasses import asdict, dataclass
 
 from surecount._util.versions import version_of
 from surecount.cluster.kafka.positioned_producer import OffsetAndMetadata
 
-_VERSION = 1
+_VERSION = 2
 
 
 @dataclass(frozen=True)
@@ -17,9 +18,16 @@ class PublishedPosition:
 
     - ``version``: that of those records. It grows with each transaction.
     - ``holder``: identifies the database that publishes. Empty if it has finished, so that any other may.
-    - ``source``: identifies the tables, the topic and all else on which the next two depend.
+    - ``source``: identifies the tables, the topic and all else on which the next ones depend.
     - ``mark``: the topic has each change before this ``updated_at``. Empty until it has got all rows.
     - ``whole_until``: for windows that start by this time, the topic has better rows than the tables.
+    - ``lacks_until``: of windows that ended by this time, the topic may lack rows.
+    - ``closed_until``: the tables had closed windows up to this time when they were published.
+    - ``others_until``: the last end of the rows that the tables lack, but have no window for yet. Mostly empty.
+    - ``span``: the windows that the tables had when those rows were left.
+    - ``spreads``: see ``placement.py``.
+    - ``aggregate``: whose rows it gets. Empty if `publish` no longer names it.
+    - ``outputs``, ``corrections``: as in an origin. Windows that the tables lack have got all earlier corrections.
     """
 
     version: int = 0
@@ -27,6 +35,14 @@ class PublishedPosition:
     source: str = ""
     mark: str = ""
     whole_until: str = ""
+    lacks_until: str = ""
+    closed_until: str = ""
+    others_until: str = ""
+    span: Sequence[str] = ()
+    spreads: Sequence[int] = ()
+    aggregate: str = ""
+    outputs: str = ""
+    corrections: Sequence[int] = ()
 
     @classmethod
     def of(cls, committed: OffsetAndMetadata | None, group: str) -> PublishedPosition:
@@ -35,8 +51,9 @@ class PublishedPosition:
             return cls()
         content = json.loads(committed.metadata)
         version_of(content, _VERSION, f"the position of {group}")
+        content = {name: tuple(value) if isinstance(value, list) else value for name, value in content.items()}
         return cls(**content | {"version": committed.offset})
 
     def stored(self) -> OffsetAndMetadata:
         """The offset is the version of the records, and the metadata has that of its own format."""
-        return OffsetAndMetadata(self.version, json.dumps(asdict(self) | {"version": _VERSION}))
+        return OffsetAndMetadata(self.version, json.dumps(asdict(self) | {"version": _VERSION}, separators=(",", ":")))

@@ -2,18 +2,24 @@
 
 from __future__ import annotations
 
+import hashlib
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
 from sqlalchemy import ColumnElement, Connection, Select, Table, exists, select
 
 from surecount.answers.view.changes import changed_rows, read_mark
-from surecount.answers.view.entries import COUNT, END, LATE, START, shape_of
-from surecount.answers.view.incomplete import read_incomplete_before
-from surecount.answers.view.layout import read_entries
-from surecount.answers.view.publishing.columns import Layout, Row
+from surecount.answers.view.entries import COUNT, END, LATE, START
+from surecount.answers.view.positions import read_missing, read_positions
+from surecount.answers.view.publishing.choice import Choice, choose, row_tables
+from surecount.answers.view.publishing.columns import Layout, Members, Row
+from surecount.answers.view.publishing.origin import Origin
+from surecount.answers.view.records import Shape, Total
 from surecount.answers.view.store import FencedError
+from surecount.answers.view.stored_totals import StoredTotals
 from surecount.answers.view.tables import Tables
+from surecount.history.outputs.measures import ROLES
+from surecount.history.outputs.values import ordered_text
 from surecount.model.config import Pipeline
 
 _ROWS_AT_ONCE = 5_000
@@ -38,35 +44,85 @@ class Change(NamedTuple):
 
 
 class TableRows:
-    """The tables of an aggregate during a transaction. Raises FencedError if they are not those with ``tables_id``.
+    """The tables of an aggregate during a transaction.
 
     - ``mark``: all changes before it are here.
-    - ``incomplete_before``: windows that start before it may lack outputs. Empty if none does.
-    - ``kept_since``: windows that ended by then are deleted.
+    - ``incomplete_before``, ``kept_since``, ``is_disputed``: as in its choice.
+    - ``closed_until``: the latest end of a closed window of any aggregate.
+    - ``origin``: that of each row.
+    - ``lacks_corrections``: Kafka had deleted some before the view read them.
     - ``identity``: changes if a row may be published in another way without a new ``updated_at``.
     """
 
-    def __init__(self, pipeline: Pipeline, name: str, connection: Connection, tables: Tables, tables_id: str) -> None:
+    def __init__(
+        self, pipeline: Pipeline, choice: Choice, connection: Connection, tables: Tables, tables_id: str
+    ) -> None:
         self._connection, self._tables = connection, tables
-        about = connection.execute(select(*tables.about.c["id", "kept_since"])).one()
-        if about.id != tables_id:
-            raise FencedError("the view's tables were replaced")
-        aggregate = pipeline.spec().by_name[name]
-        self._entry = read_entries(connection, tables)[shape_of(aggregate)]
-        self._has_open = any(stated.running for stated in pipeline.aggregate if stated.name == name)
-        self.layout = Layout(self._entry)
+        self.entry, self.incomplete_before, self.kept_since, self.is_disputed = choice
+        name, topic = self.entry.shape.aggregate, pipeline.topics.corrections
+        self._stored = StoredTotals(connection, tables, self.entry)
+        self.layout = Layout(self.entry)
+        self.kept_ms = pipeline.spec().sets_kept_ms(name)
         self.mark = read_mark(connection, tables)
-        self.incomplete_before = read_incomplete_before(connection, tables, aggregate.window) or ""
-        self.kept_since = max(about.kept_since or "", self._entry.kept_since)
-        self.identity = (tables_id, self._entry.name, self._has_open, self.incomplete_before, self.layout.names)
+        positions = read_positions(connection, tables)
+        self.closed_until = max([self.kept_since, *(position.closed_until or "" for position in positions.values())])
+        read = [positions[at] for at in sorted(positions) if at[0] == topic]
+        outputs = digest(topic, read[0].topic_id if read else None)[:8]
+        self.origin = Origin(name, outputs, tuple(position.next_offset for position in read))
+        self.lacks_corrections = any(gap.topic == topic and gap.ended_by for gap in read_missing(connection, tables))
+        self.identity = (tables_id, self.entry.name, self.incomplete_before, self.layout.names)
+
+    @classmethod
+    def of(
+        cls, pipeline: Pipeline, name: str, connection: Connection, tables: Tables, tables_id: str
+    ) -> TableRows | None:
+        """None if a removed aggregate has no tables. Raises FencedError if the tables do not have ``tables_id``."""
+        if connection.scalar(select(tables.about.c.id)) != tables_id:
+            raise FencedError("the view's tables were replaced")
+        choice = choose(pipeline, name, connection, tables)
+        return None if choice is None else cls(pipeline, choice, connection, tables, tables_id)
+
+    def is_own(self, origin: Origin) -> bool:
+        """Whether a row was made of the same outputs as these tables."""
+        return (origin.aggregate, origin.outputs) == (self.origin.aggregate, self.origin.outputs)
+
+    def takes(self, shape: Shape) -> bool:
+        """Whether outputs of a shape belong to these tables."""
+        return self.entry.shape.joined(shape) is not None
+
+    def is_gone(self, start: str, end: str, whole_until: str) -> bool:
+        """Whether the topic has better rows of a window than the tables."""
+        return end <= self.kept_since or start <= whole_until
+
+    def span(self) -> tuple[str, ...]:
+        """From when to when there are windows that the job has counted whole. Empty if there is none."""
+        bounds = []
+        for table in row_tables(self._tables, self.entry):
+            whole = select(table.c[START], table.c[END]).where(~table.c[self.entry.partial]).limit(1)
+            for order in (table.c[START].asc(), table.c[START].desc()):
+                bounds += self._connection.execute(whole.order_by(order)).first() or ()
+        return (min(bounds), max(bounds)) if bounds else ()
+
+    def total_of(self, members: Members) -> Total:
+        """Read the numbers of a published row."""
+        cells = {name: members.get(name) for name in self._stored.numbers}
+        for (role, _), name in self.entry.measure_columns.items():
+            if isinstance(cell := cells[name], float):
+                cells[name] = repr(cell)
+            elif cell is not None and ROLES[role].holds == "text":
+                cells[name] = ordered_text(cell)
+        return self._stored.total(*cells.values())
+
+    def cells_of(self, total: Total) -> dict[str, Any]:
+        """The numbers of a total, by column."""
+        return dict(zip(self._stored.numbers, self._stored.cells(total, self.entry.parts), strict=True))
 
     def changed_since(self, mark: str) -> Iterator[Change]:
         """The present row of each key and window that has changed since a mark. An empty mark gives all."""
-        entry, closed = self._entry, self._tables.windows(self._entry)
-        if not self._has_open:
+        entry, closed = self.entry, self._tables.windows(self.entry)
+        if entry.running is None:
             yield from (Change(row, None) for row in self._read(closed, mark))
             return
-        assert entry.running is not None
         running = self._tables.running(entry)
         # As in queries, a running total stands for its key until the result has come. A correction may precede that.
         has_result = closed.c[COUNT] > closed.c[LATE]
@@ -78,9 +134,9 @@ class TableRows:
 
     def _same_key_and_window(self, closed: Table, running: Table) -> list[ColumnElement[bool]]:
         same = [closed.c[name] == running.c[name] for name in (START, END)]
-        for name in self._entry.key:
+        for name in self.entry.key:
             left, right = closed.c[name], running.c[name]
-            same.append(left.is_not_distinct_from(right) if self._entry.identity else left == right)
+            same.append(left.is_not_distinct_from(right) if self.entry.identity else left == right)
         return same
 
     def _read(self, table: Table, mark: str, *conditions: ColumnElement[bool]) -> Iterator[Row]:
@@ -89,3 +145,8 @@ class TableRows:
             statement = statement.where(table.c[END] > self.kept_since)
         with self._connection.execute(statement, execution_options={"yield_per": _ROWS_AT_ONCE}) as rows:
             yield from rows.mappings()  # type: ignore[misc]
+
+
+def digest(*parts: object) -> str:
+    """Identify some values."""
+    return hashlib.sha256(repr(parts).encode()).hexdigest()[:32]

@@ -13,7 +13,10 @@ from surecount.model.config import Pipeline
 
 def plan(pipeline: Pipeline, *, ask: bool = True) -> list[Planned]:
     """The published topics. They are ``unknown`` without ``ask``."""
-    names = [*pipeline.published.values()]
+    return _plan(pipeline, [*pipeline.published.values()], ask=ask)
+
+
+def _plan(pipeline: Pipeline, names: list[str], *, ask: bool = True) -> list[Planned]:
     cluster, partitions = UNKNOWN, 1
     if ask and names:
         admin = Admin(pipeline.kafka)
@@ -40,7 +43,7 @@ def apply(pipeline: Pipeline, on_note: OnNote) -> list[Planned]:
 
 def ensure(pipeline: Pipeline, name: str) -> Topic:
     """Return a published topic, and create it if it is missing. One whose settings would lose totals is refused."""
-    [planned] = [planned for planned in plan(pipeline) if planned.topic.name == name]
+    [planned] = _plan(pipeline, [name])
     if planned.state == "missing":
         Admin(pipeline.kafka).create([planned.topic])
     for fault in planned.faults:

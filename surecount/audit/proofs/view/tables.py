@@ -147,12 +147,19 @@ class TableAudit:
         others = [*(_missing(one) for one in contents.missing if not one.is_before_start), *self._check_books(reading)]
         published = compare_published(self._pipeline.kafka, contents.published)
         others += published.differences
-        notes = published.notes() if self._scope is None else ()
         count = len(others) + len(unlike) + more
-        books = ViewBooks(contents.store, contents.database, rows.compared, reading.since, count, rows.uncompared)
+        books = ViewBooks(
+            contents.store,
+            contents.database,
+            rows.compared,
+            reading.since,
+            count,
+            rows.uncompared,
+            published.uncompared.total(),
+        )
         return Report(
             pipeline=self._pipeline.name, books=(), differences=(*unlike, *others[: most_named()]),
-            difference_count=count, rejected_by_reason={}, notes=notes, seconds=clock.monotonic() - began,
+            difference_count=count, rejected_by_reason={}, notes=published.notes(), seconds=clock.monotonic() - began,
             views=(books,),
         )  # fmt: skip
 

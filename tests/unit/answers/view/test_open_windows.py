@@ -47,7 +47,7 @@ class Shop:
         """Whether each customer's row counts, for a publisher that reads only changes."""
         database = Database(self.pipeline.name, self.pipeline.view, read_only=True)
         with closing(database), database.snapshot() as connection:
-            rows = TableRows(self.pipeline, "per_customer", connection, self.store.tables, self.store.id)
+            rows = TableRows.of(self.pipeline, "per_customer", connection, self.store.tables, self.store.id)
             self._counts |= {change.row["customer"]: change.counts for change in rows.changed_since(self._mark)}
             self._mark = rows.mark
         return self._counts
