@@ -8,6 +8,7 @@ from confluent_kafka import murmur2
 
 from surecount.answers.view.database import Database
 from surecount.answers.view.fill import Session, fill_once
+from surecount.answers.view.publishing.publisher import LEASE_S
 from surecount.cluster.kafka import clients
 from surecount.errors import SurecountError
 from surecount.model import config
@@ -301,3 +302,22 @@ def test_a_running_view_follows_more_partitions_and_late_events_beyond_keep(simu
             while owner.world.now_ms < until_ms:
                 session.step()
             assert in_both_orders(owner) == [9_100 + 100 * late_events] * 2
+
+
+@pytest.mark.release
+def test_a_database_that_waits_for_the_topic_deletes_no_unpublished_window(simulate):
+    owner = Publishing(simulate, KEEP)
+
+    def follow(name, seconds):
+        database = Database("shop", config.Store(store=f"sqlite:///{owner.world.folder / name}"))
+        with closing(database), Session(owner.pipeline, database, duty="follow") as session:
+            until_ms = owner.world.now_ms + seconds * 1_000
+            while owner.world.now_ms < until_ms:
+                session.step()
+
+    follow("lost.db", 10)
+    owner.send(1)
+    for day in (2, 5, 6):
+        owner.skip_to(f"2025-01-0{day}")
+    follow("new.db", LEASE_S + 20)
+    assert rows_of(owner) == {("ada", 1): (1,)}

@@ -102,7 +102,10 @@ class Publishing:
                     raise publisher.refusal
         leading = [publisher.published_ms for publisher in self._publishers if publisher.is_leading]
         if min([complete_ms, *leading]) >= self._noted[0]:
-            self.published_until, self._noted = self._noted[1], None
+            # The holder of a topic may be dead. This database must then still have the windows that it has missed.
+            waiting = (one for one in self._publishers if not (one.is_leading or one.is_former))
+            self.published_until = min([self._noted[1], *(publisher.others_published_until for publisher in waiting)])
+            self._noted = None
 
     def _step(self, publisher: Publisher, complete_ms: int) -> None:
         is_once = self._duty == "once"

@@ -32,7 +32,8 @@ def merge_late(row: LateRow, origin: Origin | None, outputs: Sequence[Output], k
         by_totals.take(partition, offset, (total, window.late_by_ms, adjustment))
         if adjustment is None:
             by_differences.take(partition, offset, (total, window.late_by_ms, None))
-        corrections.append(Correction(partition, offset, window.late_by_ms or 0, adjustment and adjustment.id, total))
+        entry_id = adjustment.id if adjustment else None
+        corrections.append(Correction(partition, offset, window.late_by_ms or 0, entry_id, total))
     added = sum(correction.total.count for correction in corrections)
     late = row.total.late + added
 

@@ -51,7 +51,7 @@ class PublishedPosition:
             return cls()
         content = json.loads(committed.metadata)
         version_of(content, _VERSION, f"the position of {group}")
-        content = {name: tuple(value) if isinstance(value, list) else value for name, value in content.items()}
+        content |= {name: tuple(value) for name, value in content.items() if isinstance(value, list)}
         return cls(**content | {"version": committed.offset})
 
     def stored(self) -> OffsetAndMetadata:

@@ -57,6 +57,7 @@ class Publisher:
     """Publishes an aggregate from the tables of a store. Its methods raise SurecountError.
 
     - ``published_ms``: the topic has all that was committed in Kafka by this time, by the database's clock.
+    - ``others_published_until``: another database has published the windows that are closed up to this time.
     - ``is_former``: the pipeline no longer names the topic. That of a removed aggregate still gets its last results.
     - ``has_ended``: the former topic needs nothing more.
     - ``refusal``: why the topic does not follow the pipeline, but the job's outputs.
@@ -68,6 +69,7 @@ class Publisher:
         self.topic = topic
         self.is_former = topic not in pipeline.published.values()
         self.has_ended = False
+        self.others_published_until = ""
         self.refusal: SurecountError | None = None
         self._group = pipeline.publishing_id + self.topic
         self._holder = digest(database.identity())
@@ -101,6 +103,8 @@ class Publisher:
         topic_plan.ensure(self._pipeline, self.topic)
         position = PublishedPosition.of(committed(self._pipeline.kafka, self.topic, self._group), self._group)
         if position.version != self._sighting.version:
+            if self._sighting.version >= 0 and position.mark:  # its holder is alive, and has written all rows
+                self.others_published_until = position.closed_until
             self._sighting = _Sighting(position.version, now_s)
         is_own = position.holder == self._holder and not self._was_fenced
         return is_own or not position.holder or now_s - self._sighting.since_s > LEASE_S

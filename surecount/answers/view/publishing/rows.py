@@ -96,7 +96,7 @@ class TableRows:
 
     def span(self) -> tuple[str, ...]:
         """From when to when there are windows that the job has counted whole. Empty if there is none."""
-        bounds = []
+        bounds: list[str] = []
         for table in row_tables(self._tables, self.entry):
             whole = select(table.c[START], table.c[END]).where(~table.c[self.entry.partial]).limit(1)
             for order in (table.c[START].asc(), table.c[START].desc()):
@@ -105,7 +105,7 @@ class TableRows:
 
     def total_of(self, members: Members) -> Total:
         """Read the numbers of a published row."""
-        cells = {name: members.get(name) for name in self._stored.numbers}
+        cells: dict[str, Any] = {name: members.get(name) for name in self._stored.numbers}
         for (role, _), name in self.entry.measure_columns.items():
             if isinstance(cell := cells[name], float):
                 cells[name] = repr(cell)
