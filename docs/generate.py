@@ -81,8 +81,9 @@ _LABELS = """
 | `kind` | `records`, `rejected`, `duplicates`, `differing` or `late`; for the journal, the kind of an entry |
 | `store` | `primary` or `alternate` |
 
-If a collection hangs for 2 minutes and twice `--every`, `/healthz` answers 503, and only
-`surecount_collected_timestamp_seconds` remains.
+If a collection hangs for 2 minutes and twice `--every`, `/livez` and `/healthz` answer 503, and only
+`surecount_collected_timestamp_seconds` remains. `/healthz` also answers 503 while the pipeline file is not deployed. So
+a probe that restarts the process has to ask `/livez`.
 
 ## Metrics of the jobs
 Flink's reporter serves these, with the prefix `flink_taskmanager_job_task_operator_` and the label `job_name`. `recent`

@@ -49,6 +49,7 @@ FORMATS = (
     Format("partials in Flink's state", "in each partial", "engine.windowing.partials"),
     Format("Flink state of event ids", "in each id log", "engine.dedup.id_migration"),
     Format("run ledger", f"{_MEMBER} in each file", "cluster.flink.run_ledger"),
+    Format("a service's note on what it has followed", _MEMBER, "operate.lifecycle.what_runs"),
     Format("notes on compaction, in the run ledger", f"{_MEMBER} in each file", "history.evidence.input.compaction"),
     Format("backup", f"{_MEMBER} in `backup.json`", "operate.lifecycle.backup"),
     Format("[entry of the journal](../contracts/journal.md#an-entry)", _MEMBER, "history.journal.entries"),

@@ -13,7 +13,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from decimal import Decimal
-from functools import cached_property
+from functools import cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal
 
@@ -130,7 +130,7 @@ class Client:
 
     def stop(self, *, job: str | None = None) -> dict[str, str]:
         """Stop the jobs, each with a savepoint that keeps its open windows. Returns the savepoints' paths by job."""
-        return _by_name(self._control().stop(self._jobs(job)))
+        return _by_name(self._control().stop_for_good(self._jobs(job)))
 
     def start(
         self,
@@ -238,9 +238,11 @@ class Client:
         """
         from surecount.operate.doctor import diagnose
         from surecount.operate.lifecycle.clusters import find_cluster
+        from surecount.operate.lifecycle.file_changes import file_facts
 
         flink, environment = find_cluster(self._directory, self._flink)
-        return [row.to_dict() for row in diagnose(self._pipeline, flink, environment, accept)]
+        ask_file = partial(file_facts, self._file, written=self._written)
+        return [row.to_dict() for row in diagnose(self._pipeline, flink, environment, accept, ask_file=ask_file)]
 
     def journal(self) -> list[dict[str, Any]]:
         """List recounts, voids, dismissals and closed periods, the oldest first, like ``surecount journal --json``."""
@@ -391,10 +393,10 @@ class Client:
         from surecount.answers.view import places, queries
         from surecount.answers.view.answers import Answers
         from surecount.operate.lifecycle.clusters import with_zones
-        from surecount.operate.lifecycle.query_notes import about_question, check_kept, job_states, warnings
+        from surecount.operate.lifecycle.query_notes import about_question, as_counted, check_kept, job_states, warnings
 
-        pipeline = places.located(self._opened, self._file)
-        pipeline = with_zones(pipeline, places.find(self._directory, self._file), self._flink)
+        written, directory = places.located(self._opened, self._file), places.find(self._directory, self._file)
+        pipeline = (as_counted if period is None else with_zones)(written, directory, self._flink)
         answers = Answers(pipeline) if limit else Answers(pipeline, timeout_s=600)
         texts: dict[str, Any] = {
             "key": [f"{name}={_text(value)}" for name, value in (key or {}).items()],
@@ -416,9 +418,9 @@ class Client:
             raise SurecountError("adjustments needs a period", "name one of periods()")
         asked = queries.parse(pipeline, aggregate, former=answers.former, **texts)
         answer = answers.ask(asked if limit else replace(asked, limit=1 << 62))
-        jobs = job_states(pipeline, places.find(self._directory, self._file), self._flink, answer.as_of.generation)
+        jobs = job_states(pipeline, directory, self._flink, answer.as_of.generation)
         # With the usual time limit: a note is not worth the wait for all rows.
-        about = about_question(Answers(pipeline), asked, answer, self._file, texts["key"], in_python=True)
+        about = about_question(Answers(pipeline), asked, answer, written, self._file, texts["key"], in_python=True)
         for note in (*warnings(asked, answer, jobs), *about):
             self._on_note(note)
         check_kept(asked, answer, in_python=True)

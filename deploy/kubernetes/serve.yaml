@@ -37,7 +37,7 @@ spec:
           ports:
             - { name: metrics, containerPort: 9464 }
           livenessProbe:
-            httpGet: { path: /healthz, port: metrics }
+            httpGet: { path: /livez, port: metrics }
             periodSeconds: 30
             timeoutSeconds: 10
             failureThreshold: 6 # longer than the pause before a part starts again

@@ -33,7 +33,7 @@ from surecount.cli.console import (
     print_json,
     progress,
 )
-from surecount.cli.generations import each_generation, followed
+from surecount.cli.generations import each_version, followed
 from surecount.cli.notes import print_wrapped_note
 from surecount.cluster.flink.code import check_decode
 from surecount.cluster.flink.rest import Flink
@@ -50,6 +50,7 @@ from surecount.model.config import Pipeline, parse_duration
 from surecount.operate.lifecycle import opening
 from surecount.operate.lifecycle.clusters import cluster_and_history, cluster_if_any, flink_url
 from surecount.operate.lifecycle.unchecked import refuse_unchecked, with_unread_ledger
+from surecount.operate.lifecycle.what_runs import WhatRuns, notes_in
 
 
 def audit(
@@ -93,8 +94,6 @@ def audit(
 
     With --follow, it never ends. It checks ingest and the aggregate job, but not relays and spools.
     """
-    loaded = opening.load(pipeline, directory, flink)
-    check_decode(pipeline, loaded)
     timeout_s = parsed_option("--timeout", parse_duration, timeout) / 1000
     if follow:
         excluded = {"--bounded": bounded, "--view": with_view, "--from": since, "--to": until, "--fresh": fresh}
@@ -102,10 +101,13 @@ def audit(
             if given:
                 raise SurecountError(f"{option} and --follow exclude each other", f"leave out --follow, or {option}")
         share = _share(sample, shard)
+        what_runs = WhatRuns(pipeline, cluster_if_any(directory, flink), notes_in(directory), print_wrapped_note)
         runner = runner_for(pipeline, directory, flink, parallelism)
         make_no_more_heaps()
         with sparing_modules():
-            for present in each_generation(loaded, directory, flink):
+            for present in each_version(what_runs, directory, flink):
+                if not what_runs.is_of_run:
+                    check_decode(pipeline, present)
                 store = Store(own_folder(state or directory / "audit", present), present.name, share)
                 past_of = _Pasts(present, directory, flink)
                 cluster = cluster_if_any(directory, flink)
@@ -114,8 +116,10 @@ def audit(
     for option, value in (("--state", state), ("--sample", sample), ("--shard", shard)):
         if value is not None:
             raise SurecountError(f"{option} needs --follow", f"leave out {option}, or add --follow")
-    bounds.optional_range(loaded, since, until, zone)  # wrong usage needs no Kafka
-    loaded = followed(loaded, directory, flink)
+    written = opening.load(pipeline, directory, flink)
+    check_decode(pipeline, written)
+    bounds.optional_range(written, since, until, zone)  # wrong usage needs no Kafka
+    loaded = followed(written, directory, flink)
     between = bounds.optional_range(loaded, since, until, zone)
     cluster, known = cluster_and_history(loaded, directory, flink, print_wrapped_note)
     views = _views(loaded, pipeline, between) if with_view else []

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 from typing import Annotated
 
 import typer
@@ -20,6 +21,7 @@ from surecount.operate.doctor import Row, diagnose
 from surecount.operate.doctor.findings import ALARMS
 from surecount.operate.lifecycle import opening
 from surecount.operate.lifecycle.clusters import find_cluster
+from surecount.operate.lifecycle.file_changes import file_facts
 
 _LOST = "lost_commits"
 _STYLES = {"ok": "green", "unknown": "magenta", "warn": "yellow", "broken": "red", "fail": "red"}
@@ -53,7 +55,8 @@ def doctor(
         for job in loaded.jobs:
             Ledger(Folders.of(cluster).savepoints, job.name).settle()
     with err.status("asking Kafka and Flink"):
-        rows = diagnose(places.located(loaded, pipeline), cluster, environment, accept or ())
+        ask_file = partial(file_facts, pipeline, written=loaded)
+        rows = diagnose(places.located(loaded, pipeline), cluster, environment, accept or (), ask_file=ask_file)
     if as_json:
         print_json([row.to_dict() for row in rows])
     else:

@@ -1,4 +1,4 @@
-"""Let a command that only reads follow the switch to another generation."""
+"""Let a command that only reads follow the job, also to another generation."""
 
 from __future__ import annotations
 
@@ -6,10 +6,9 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from surecount.cli.notes import print_note
-from surecount.cluster.kafka.admin import Admin
-from surecount.cluster.kafka.refusals import NoBrokerError
 from surecount.model.config import Pipeline
-from surecount.operate.lifecycle.clusters import current_pipeline, with_zones
+from surecount.operate.lifecycle.clusters import current_pipeline, with_past
+from surecount.operate.lifecycle.what_runs import WhatRuns
 
 
 def followed(pipeline: Pipeline, directory: Path | None = None, flink: str | None = None) -> Pipeline:
@@ -17,16 +16,10 @@ def followed(pipeline: Pipeline, directory: Path | None = None, flink: str | Non
     return current_pipeline(pipeline, directory, flink, print_note)
 
 
-def each_generation(pipeline: Pipeline, directory: Path, flink: str | None) -> Iterator[Pipeline]:
-    """The current generation for a service, at its start and after each switch.
-
-    It has to start while Kafka is down. Then the file decides, and it learns of a switch when Kafka is back.
-    """
-    if not Admin(pipeline.kafka).answers_soon():
-        yield with_zones(pipeline, directory, flink)
+def each_version(what_runs: WhatRuns, directory: Path, flink: str | None) -> Iterator[Pipeline]:
+    """The pipeline for a service, at its start and after each change of the job. Raises SurecountError."""
     while True:
-        try:
-            present = followed(pipeline, directory, flink)
-        except NoBrokerError:
-            present = pipeline
-        yield present
+        yield with_past(what_runs.present(), directory, flink, print_note)
+        # Only now: a file that is being edited must not delete windows by its `keep`.
+        if problem := what_runs.read_file():
+            print_note(problem)

@@ -46,7 +46,7 @@ def stop(
     and continues from its last checkpoint.
     """
     with opened(pipeline, directory, flink) as (loaded, life):
-        _print(life.stop(chosen_jobs(loaded, job)), "savepoint", "stopped with", as_json=as_json)
+        _print(life.stop_for_good(chosen_jobs(loaded, job)), "savepoint", "stopped with", as_json=as_json)
 
 
 def start(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
 from typing import Annotated
 
@@ -19,10 +20,10 @@ from surecount.cluster.kafka.kept import keeping
 from surecount.cluster.local.processes import owner_of_port
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY
 from surecount.errors import SurecountError
-from surecount.model import config
 from surecount.model.config import parse_duration
 from surecount.operate.lifecycle import opening
 from surecount.operate.lifecycle.clusters import find_cluster
+from surecount.operate.lifecycle.what_runs import notes_in
 from surecount.operate.monitor import writing
 from surecount.operate.monitor.ending import end_at_once_on_signals
 from surecount.operate.monitor.exporter import Exporter, Watch, application
@@ -63,20 +64,20 @@ def monitor(
     The metrics are the doctor's checks and facts. Clusters that are down do not end it. --write needs no cluster.
     """
     if write is not None:
-        _names(pipelines)
-        for file in writing.write([config.load(file) for file in pipelines], write, runbooks):
+        loaded = [opening.load(file, needs_generation=False) for file in pipelines]
+        _check_names(pipelines, [one.name for one in loaded])
+        for file in writing.write(loaded, write, runbooks):
             out.print(f"wrote {file}", highlight=False, soft_wrap=True)
         return
     end_at_once_on_signals()
     host, port = listen_address(listen)
     every_s = _seconds(every)
-    names = _names(pipelines)
     folder = None if backups is None else folder_at(backups)
-    watches = [
-        # Each has its own client of Flink, because it uses it in its own thread.
-        Watch(file, *find_cluster(directory, flink), folder, lambda text: err.print(text, soft_wrap=True), audits)
-        for file in pipelines
-    ]
+    tell, notes = partial(err.print, soft_wrap=True), notes_in(directory)
+    # Each has its own client of Flink, because it uses it in its own thread.
+    watches = [Watch(file, *find_cluster(directory, flink), folder, tell, audits, notes) for file in pipelines]
+    names = [watch.pipeline.name for watch in watches]
+    _check_names(pipelines, names)
     exporter = Exporter(watches, every_s)
     if once:
         # In threads, because a signal waits for a call of Kafka's client in the main thread.
@@ -104,12 +105,10 @@ def _seconds(every: str) -> float:
     return every_ms / 1000
 
 
-def _names(files: Sequence[Path]) -> list[str]:
-    """Return the names of the pipelines. Raise SurecountError if two are the same: so would be their metrics."""
+def _check_names(files: Sequence[Path], names: Sequence[str]) -> None:
+    """Raise SurecountError if two pipelines have the same name: so would their metrics."""
     known: dict[str, Path] = {}
-    for file in files:
-        name = opening.load(file, needs_generation=False).name
+    for file, name in zip(files, names, strict=True):
         if name in known:
             raise SurecountError(f"{known[name]} and {file} both describe pipeline {name!r}", "name each pipeline once")
         known[name] = file
-    return list(known)

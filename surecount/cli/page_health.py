@@ -17,7 +17,7 @@ from surecount.feed.rejects.tally import Tally
 from surecount.history.generations import own_folder
 from surecount.model.config import Pipeline
 from surecount.operate.doctor import CHECKS, gather
-from surecount.operate.doctor.facts import Facts, Flow, JobFacts, Split, Unknown
+from surecount.operate.doctor.facts import AskFile, Facts, Flow, JobFacts, Split, Unknown
 from surecount.operate.doctor.findings import examine
 from surecount.operate.doctor.open_rejects import WatchedRejects
 
@@ -30,9 +30,11 @@ _VERDICT_MS = 15 * 60_000
 class Health:
     """Asks Kafka and Flink in a thread, every 15 s while a page is open. A call returns the last answer."""
 
-    def __init__(self, pipeline: Pipeline, flink: Flink, audits: Path | None = None) -> None:
+    def __init__(
+        self, pipeline: Pipeline, flink: Flink, audits: Path | None = None, ask_file: AskFile | None = None
+    ) -> None:
         """``audits`` is the folder with the state of a continuous audit."""
-        self._pipeline, self._flink, self._audits = pipeline, flink, audits
+        self._pipeline, self._flink, self._audits, self._ask_file = pipeline, flink, audits, ask_file
         self._last: tuple[float, dict[str, Any]] = (float("-inf"), {})
         self._rejects = WatchedRejects()
         self._is_wanted = threading.Event()
@@ -53,7 +55,7 @@ class Health:
 
     def _check(self) -> None:
         try:
-            facts = gather(self._pipeline, self._flink, {}, costly=False)
+            facts = gather(self._pipeline, self._flink, {}, costly=False, ask_file=self._ask_file)
             health = summary(facts, self._rejects.tally(facts))
         except SurecountError as error:
             health = {"error": error.message}

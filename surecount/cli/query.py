@@ -20,7 +20,14 @@ from surecount.cluster.local.stack import DEFAULT_DIRECTORY
 from surecount.errors import SurecountError
 from surecount.operate.lifecycle import opening
 from surecount.operate.lifecycle.clusters import with_zones
-from surecount.operate.lifecycle.query_notes import about_question, check_kept, current, job_states, warnings
+from surecount.operate.lifecycle.query_notes import (
+    about_question,
+    as_counted,
+    check_kept,
+    current,
+    job_states,
+    warnings,
+)
 
 _ALL_ROWS_S = 600
 _NO_LIMIT = 1 << 62
@@ -108,7 +115,8 @@ def query(
     if adjustments and period is None:
         raise SurecountError("--adjustments needs --period", "`surecount periods list` has the names")
     written = opening.load(pipeline, directory, flink, needs_generation=False)
-    loaded = with_zones(places.located(written, pipeline), places.find(directory, pipeline), flink)
+    directory = places.find(directory, pipeline)
+    loaded = (as_counted if period is None else with_zones)(places.located(written, pipeline), directory, flink)
     texts: dict[str, Any] = {
         "key": key or (), "since": since, "until": until, "group_by": group_by or (), "order": order,
         "limit": 100 if limit is None else limit, "after": after, "zone": zone,
@@ -145,10 +153,10 @@ def query(
             answer = Answers(loaded, timeout_s=_ALL_ROWS_S).ask(replace(asked, limit=_NO_LIMIT), output.write)
         else:
             answer = answers.ask(asked, output.write)
-        jobs = job_states(loaded, places.find(directory, pipeline), flink, answer.as_of.generation)
+        jobs = job_states(loaded, directory, flink, answer.as_of.generation)
         output.print(answer.to_dict() | {"jobs": jobs})
     sys.stdout.flush()  # in a shared pipe, the notes stay the last lines
-    about = about_question(answers, asked, answer, pipeline, key or ())
+    about = about_question(answers, asked, answer, written, pipeline, key or ())
     for note in (*warnings(asked, answer, jobs), *about):
         print_note(note)
     if not as_json:

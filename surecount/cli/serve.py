@@ -21,10 +21,10 @@ from surecount.cluster.local.processes import owner_of_port
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY
 from surecount.cluster.local.storage import Storage
 from surecount.errors import SurecountError
-from surecount.model import config
 from surecount.operate.keeper.keeper import Commands, Keeper
 from surecount.operate.lifecycle import opening
-from surecount.operate.lifecycle.clusters import flink_url
+from surecount.operate.lifecycle.clusters import cluster_if_any, flink_url
+from surecount.operate.lifecycle.what_runs import NOTES_VARIABLE, WhatRuns, notes_in
 
 _PARTS = ("view", "audit", "monitor")
 # -P: no module in the working directory may hide one that surecount imports.
@@ -59,6 +59,8 @@ def serve(
 ) -> None:
     """Run the view with its page, the continuous audit and the monitor.
 
+    They take the counting rules from the run ledger, so a changed or broken file changes no answer.
+
     Each part is a process. One that ends starts again, after a pause of 1 to 60 s. All end with this command.
 
     The page and the API need a token, which is made at the first start. A terminal shows a link with it.
@@ -67,13 +69,22 @@ def serve(
     that is refused, the old version keeps running. Other commands find this Flink by --dir.
     """
     _check_job_options(with_job, data, flink)
-    loaded = config.load(pipeline) if with_job else opening.load(pipeline, directory, flink, needs_generation=False)
+    storage = None if data is None else Storage.of(data)
+    environment = os.environ | ({FLINK_VARIABLE: flink} if flink else {})  # not an argument: it may have a password
+    environment |= {NOTES_VARIABLE: storage.folder.uri} if storage else {}
+    cluster = None if storage else cluster_if_any(directory, flink)
+    what_runs = WhatRuns(pipeline, cluster, notes_in(directory, environment), partial(_print, "file"))
+    loaded = what_runs.written
     parts = _chosen(without or [], may_be_none=with_job)
-    keeper = None if data is None else _keeper(loaded.name, pipeline, directory, data)
+    keeper = None if storage is None else _keeper(loaded.name, pipeline, directory, storage, environment)
     if sample is not None and not 0 < sample <= 1:
         raise SurecountError(f"--sample {sample}: not a fraction", "write a number above 0 and up to 1, such as 0.05")
     if keeper is None and parts != ["view"]:
         flink_url(directory, flink)  # raises if there is no cluster to ask
+    if keeper is None:
+        what_runs.pipeline()
+        if not what_runs.is_of_run:  # refuse what each part would refuse
+            opening.opened(loaded, directory, flink, needs_generation=False)
     with ExitStack() as ports:
         if "monitor" in parts:
             metrics = _reserve("--metrics", metrics, ports)
@@ -87,7 +98,6 @@ def serve(
         "monitor": _options(listen=metrics, audit=audits, backups=backups),
     }
     commands = {part: [*_SURECOUNT, part, *options[part], f"--dir={directory}", "--", str(pipeline)] for part in parts}
-    environment = os.environ | ({FLINK_VARIABLE: flink} if flink else {})  # not an argument: it may have a password
     if keeper is None:
         keep_running(commands, environment, _print)
         return
@@ -111,10 +121,12 @@ def _check_job_options(with_job: bool, data: str | None, flink: str | None) -> N
         )
 
 
-def _keeper(name: str, pipeline: Path, directory: Path, data: str) -> Keeper:
-    arguments = [f"--dir={directory}", "--", str(pipeline)]
-    commands = Commands([*_PYTHON, "surecount.cli.with_job", *arguments], [*_SURECOUNT, "stop", *arguments], os.environ)
-    return Keeper(name, directory, Storage.of(data), commands, partial(_print, "job"))
+def _keeper(name: str, pipeline: Path, directory: Path, storage: Storage, environment: dict[str, str]) -> Keeper:
+    attempt, stop = (
+        [*_PYTHON, "surecount.cli.with_job", step, f"--dir={directory}", "--", str(pipeline)]
+        for step in ("attempt", "stop")
+    )
+    return Keeper(name, directory, storage, Commands(attempt, stop, environment), partial(_print, "job"))
 
 
 def _chosen(without: list[str], *, may_be_none: bool) -> list[str]:

@@ -21,7 +21,7 @@ from surecount.answers.view.rebuilding import check_rebuild, rebuild
 from surecount.answers.view.stores import Filling, Member, members
 from surecount.cli.console import Directory, FlinkUrl, PipelineFile, err, listen_address, out
 from surecount.cli.deadline import ending_within
-from surecount.cli.generations import each_generation, followed
+from surecount.cli.generations import each_version
 from surecount.cli.login import print_link
 from surecount.cli.notes import print_note
 from surecount.cluster.flink.rest import Flink
@@ -30,19 +30,18 @@ from surecount.cluster.local.stack import DEFAULT_DIRECTORY
 from surecount.engine.fields.times import to_rfc3339
 from surecount.errors import UNCHECKED, SurecountError
 from surecount.history.evidence.input import failed_jobs
-from surecount.history.generations import SwitchWatch, as_deployed
+from surecount.history.generations import SwitchWatch
 from surecount.history.journal.generations import OtherGenerationError
-from surecount.model import config
+from surecount.model import loaded_code
 from surecount.model.config import Pipeline
-from surecount.model.config.stored import config_of, with_rest_of_aggregates
-from surecount.operate.lifecycle import opening
-from surecount.operate.lifecycle.clusters import cluster_if_any, find_cluster, flink_url, with_past
+from surecount.operate.lifecycle.clusters import cluster_if_any, find_cluster, flink_url
 from surecount.operate.lifecycle.unchecked import unwritten_output
+from surecount.operate.lifecycle.what_runs import WhatRuns, notes_in
 
 _GONE = "records_gone"
 _MOST_CONNECTIONS = 64
 _END_S = 20.0
-_LOOK_AT_JOBS_S = 60.0
+_LOOK_AT_JOBS_S, _LOOK_AT_LEDGER_S = 60.0, 10.0
 
 
 def view(
@@ -68,38 +67,38 @@ def view(
     The table `view` of the pipeline file names the database: SQLite or PostgreSQL. Each window has its corrections
     and adjustments added, exactly once, whatever is killed. Several views of one pipeline share the work.
 
+    It takes the counting rules from the run ledger, and follows each deploy.
+
     With --listen, it serves a page and an HTTP API, which need a token. The page shows the jobs of the local stack,
     or of --flink.
     """
-    loaded = places.located(opening.load(pipeline, directory, flink), pipeline, above=False)
+    directory = places.find(directory, pipeline)
+    what_runs = WhatRuns(pipeline, cluster_if_any(directory, flink), notes_in(directory), print_note)
     if unknown := [code for code in accept or () if not (is_unchecked(code) if once and not again else code == _GONE)]:
         raise SurecountError(
             f"--accept {unknown[0]}: no such code", f"a rebuild accepts {_GONE} only, and --once {UNCHECKED}"
         )
-    for path in places.sqlite_files(loaded):
+    for path in places.sqlite_files(places.located(what_runs.written, pipeline, above=False)):
         if not path.is_absolute() and not pipeline.resolve().is_relative_to(Path.cwd()):
             hint = f"for other folders, move it beside {pipeline.name}, or write an absolute path in view.store"
             print_note(f"only commands in this folder find {path}; {hint}")
+    versions = (places.located(one, pipeline, above=False) for one in each_version(what_runs, directory, flink))
     if again:
-        _rebuild(followed(loaded, directory, flink), accepted=bool(accept))
+        _rebuild(next(versions), accepted=bool(accept))
         return
 
     def tell(text: str) -> None:
         err.print(text, soft_wrap=True)
 
-    directory = places.find(directory, pipeline)
     note_losses = partial(_note_losses, directory, flink, cache(tell))
     if once:
-        present = followed(loaded, directory, flink)
+        present = next(versions)
         note_losses(present)
         unwritten = unwritten_output(present, directory, flink, accept or (), print_note)
         _fill_once(present, members(present, tell), unwritten)
         return
-    began_ms = clock.now_ms()
     with ending_within(_END_S), keeping():
-        generations = each_generation(loaded, directory, flink)
-        present = next(generations)
-        while True:
+        for present in versions:
             with ExitStack() as running:
                 stores = members(present, tell)
                 if listen is not None:
@@ -112,25 +111,7 @@ def view(
                 filling = running.enter_context(Filling(present, stores, tell))
                 for member in stores:
                     out.print(f"filling {member.database}", soft_wrap=True)
-                upgraded = _wait_for_change(filling, note_losses, partial(_upgraded, directory, flink, began_ms))
-            present = _with_rest_of_file(upgraded or next(generations), pipeline, tell)
-
-
-def _with_rest_of_file(deployed: Pipeline, file: Path, tell: Callable[[str], object]) -> Pipeline:
-    """The run ledger lacks ``keep`` and ``publish``, and the deployed file may have a new aggregate with them."""
-    try:
-        return with_rest_of_aggregates(deployed, config.load(file))
-    except SurecountError as error:
-        tell(f"{error.message}; the aggregates keep their settings of keep and publish")
-        return deployed
-
-
-def _upgraded(directory: Path, flink: str | None, since_ms: int, present: Pipeline) -> Pipeline | None:
-    """The pipeline of a run that has begun after the view, if it has other settings. The view's file may be older."""
-    deployed = as_deployed(present, present.generation, cluster_if_any(directory, flink), since_ms)
-    if deployed is None or config_of(deployed) == config_of(present):
-        return None
-    return with_past(deployed, directory, flink, print_note)
+                _wait_for_change(filling, note_losses, what_runs)
 
 
 def _note_losses(directory: Path, flink: str | None, tell: Callable[[str], object], pipeline: Pipeline) -> None:
@@ -139,31 +120,29 @@ def _note_losses(directory: Path, flink: str | None, tell: Callable[[str], objec
         failed_jobs.note(pipeline, Flink(flink_url(directory, flink)), tell)
 
 
-def _wait_for_change(
-    filling: Filling, note_losses: Callable[[Pipeline], None], find_upgrade: Callable[[Pipeline], Pipeline | None]
-) -> Pipeline | None:
-    """Return the pipeline of an upgrade, or None when another generation is the current one.
+def _wait_for_change(filling: Filling, note_losses: Callable[[Pipeline], None], what_runs: WhatRuns) -> None:
+    """Return when the job has other rules, or another generation is the current one.
 
     Raises why a database cannot be filled any more.
     """
-    watch, looked_s = SwitchWatch(filling.pipeline), clock.monotonic()
-    upgraded = None
+    watch, noted_s, asked_s = SwitchWatch(filling.pipeline), clock.monotonic(), clock.monotonic()
 
     def has_changed() -> bool:
-        nonlocal looked_s, upgraded
-        if clock.monotonic() - looked_s > _LOOK_AT_JOBS_S:
+        nonlocal noted_s, asked_s
+        if clock.monotonic() - noted_s > _LOOK_AT_JOBS_S:
             note_losses(filling.pipeline)
-            upgraded = find_upgrade(filling.pipeline)
-            looked_s = clock.monotonic()
-        return upgraded is not None or watch.has_switched()
+            noted_s = clock.monotonic()
+        if clock.monotonic() - asked_s > _LOOK_AT_LEDGER_S:
+            if what_runs.has_changed():
+                return True
+            asked_s = clock.monotonic()
+        return watch.has_switched()
 
     try:
         filling.wait(has_changed)
     except OtherGenerationError:
         if not SwitchWatch(filling.pipeline).has_switched():
             raise
-        return None
-    return upgraded
 
 
 def _fill_once(pipeline: Pipeline, stores: Sequence[Member], unwritten: SurecountError | None) -> None:
@@ -207,10 +186,11 @@ def serving(
     from surecount._util import http_server
     from surecount.answers.view.server import application
     from surecount.cli.page_health import Health
+    from surecount.operate.lifecycle.file_changes import file_facts
 
     host, port = listen_address(listen)
     token_file = ensure_token(pipeline, file)
-    health = dict if flink is None else Health(pipeline, flink, audits)
+    health = dict if flink is None else Health(pipeline, flink, audits, partial(file_facts, file))
     app = application(Answers(pipeline), token_file, health, partial(_history, pipeline, flink))
     try:
         listener = http_server.listen(host, port)
@@ -224,6 +204,7 @@ def _history(pipeline: Pipeline, flink: Flink | None) -> Mapping[str, Any]:
     """The run ledger, if it can be read. Without it, a list of records that does not add up says so."""
     from surecount.history.ledger import history
 
+    loaded_code.reload_changed()  # a function whose files have changed gives way to the run's own code
     with suppress(SurecountError):
         if flink is not None:
             return history(pipeline, flink)

@@ -27,23 +27,32 @@ _LOOK_EVERY_S = 10.0
 def current(
     pipeline: Pipeline, flink: Flink | None = None, on_note: Callable[[str], object] = lambda _: None
 ) -> Pipeline:
-    """The pipeline of the current generation, with a note if the file describes another one.
+    """The pipeline as the current generation runs it, with a note if the file describes another generation.
 
-    Without a journal that this user can read, the file decides. Raises SurecountError if Kafka does not answer.
+    Without a journal and a ledger that this user can read, the file decides. Raises SurecountError if Kafka does not
+    answer.
     """
-    try:
-        journal = read_journal(pipeline, if_allowed=True)
-    except DamagedError:  # those who need the journal will say so
-        return pipeline
-    if journal.is_hidden:
-        return pipeline
-    if journal.current == pipeline.generation:
-        # A file without a generation may be from before the rebuild, and then the job's settings are the right ones.
-        is_in_doubt = pipeline.generation > 1 and not pipeline.is_stated("generation")
-        return (as_deployed(pipeline, pipeline.generation, flink) if is_in_doubt else None) or pipeline
-    if pipeline.is_stated("generation"):
-        on_note(f"using generation {journal.current}, the current one; the file has generation {pipeline.generation}")
+    journal = readable_journal(pipeline)
+    if journal is None or journal.current == pipeline.generation:
+        return as_deployed(pipeline, pipeline.generation, flink) or pipeline
+    if note := note_of_generation(pipeline, journal):
+        on_note(note)
     return of_generation(pipeline, journal.of_generation(journal.current), flink)
+
+
+def readable_journal(pipeline: Pipeline) -> Journal | None:
+    """None if the journal is hidden or damaged; those who need it will say so. Raises SurecountError."""
+    with suppress(DamagedError):
+        journal = read_journal(pipeline, if_allowed=True)
+        return None if journal.is_hidden else journal
+    return None
+
+
+def note_of_generation(written: Pipeline, journal: Journal) -> str | None:
+    """Say that a file states another generation than the current one."""
+    if journal.current == written.generation or not written.is_stated("generation"):
+        return None
+    return f"using generation {journal.current}, the current one; the file has generation {written.generation}"
 
 
 def of_generation(pipeline: Pipeline, journal: Journal, flink: Flink | None) -> Pipeline:
@@ -55,11 +64,11 @@ def of_generation(pipeline: Pipeline, journal: Journal, flink: Flink | None) -> 
     return as_generation(pipeline, journal.generation)
 
 
-def as_deployed(pipeline: Pipeline, generation: int, flink: Flink | None, since_ms: int = 0) -> Pipeline | None:
-    """The pipeline of a generation's newest run. None if that began before ``since_ms``, or cannot be read."""
+def as_deployed(pipeline: Pipeline, generation: int, flink: Flink | None) -> Pipeline | None:
+    """The pipeline of a generation's newest run. None if there is none, or the ledger cannot be read."""
     with suppress(SurecountError):
         runs = [] if flink is None else runs_of(pipeline.name, generation, flink)
-        if runs and runs[-1].started_ms >= since_ms:
+        if runs:
             return with_rest_of(runs[-1].pipeline(pipeline), pipeline)
     return None
 

@@ -2,13 +2,11 @@
 
 import json
 from contextlib import ExitStack
-from functools import partial
 from itertools import count
 
 import pytest
 
 import surecount
-from surecount.cli import view
 from tests.simulation import commands
 from tests.simulation.flink.job import Job
 from tests.simulation.flink.operators import JobFailureError
@@ -364,14 +362,3 @@ def test_an_audit_with_the_earlier_file_follows_a_deploy(simulate, change):
     assert audit.killed, audit.err
     progress = [json.loads(line) for line in audit.out.splitlines()]
     assert progress and not any(line["new_differences"] for line in progress)
-
-
-def test_a_running_view_takes_the_settings_of_a_later_run_once(simulate):
-    owner = Owner(simulate)
-    find_upgrade = partial(view._upgraded, owner.run.stack.directory, None, owner.world.now_ms)
-    assert find_upgrade(owner.run.pipeline) is None
-    owner.run.file.write_text(owner.run.file.read_text() + TOTALS)
-    deploy(owner)
-    upgraded = find_upgrade(owner.run.pipeline)
-    assert ([*upgraded.spec().by_name], upgraded.view) == (["daily", "monthly", "totals"], owner.run.pipeline.view)
-    assert find_upgrade(upgraded) is None

@@ -8,7 +8,6 @@ import pytest
 from surecount.answers.view.database import Database
 from surecount.answers.view.fill import Session
 from surecount.answers.view.publishing.publisher import LEASE_S
-from surecount.cli import view
 from surecount.errors import SurecountError
 from surecount.model import config
 from tests.simulation.meter import JANUARY
@@ -284,16 +283,3 @@ def test_fields_keep_their_names_and_all_digits(simulate):
     }
     assert all(row["version_2"] > 0 for row in rows)
     run.command("audit", "--view")
-
-
-def test_a_running_view_publishes_an_aggregate_that_a_deploy_adds(simulate):
-    owner = Publishing(simulate, "")
-    added = '[[aggregate]]\nname = "all"\nkey = []\nwindow = "1 d"\nrunning = "10 s"\npublish = "shop.all"\n'
-    earlier, began_ms = owner.pipeline, owner.world.now_ms
-    owner.run.file.write_text(owner.run.file.read_text() + added)
-    owner.command("deploy", "--yes")
-    deployed = view._upgraded(owner.run.stack.directory, None, began_ms, earlier)
-    assert view._with_rest_of_file(deployed, owner.run.file, pytest.fail).published == {
-        "daily": TOPIC,
-        "all": "shop.all",
-    }

@@ -21,6 +21,7 @@ from surecount.model.config.stored import config_of
 from surecount.operate.doctor.checks import CHECKS
 from surecount.operate.doctor.facts import (
     Facts,
+    FileFacts,
     Flow,
     Installed,
     JobFacts,
@@ -132,6 +133,7 @@ FACTS = Facts(
     lacking=None,
     journal=JournalFacts(),
     ledger=LedgerFacts(),
+    file=FileFacts("shop.toml", RUN),
     views={"primary": STORE},
     checkpoints={"shop.aggregate": f"file:///c/{RUN.job_id}/chk-7"},
     sampled=Sampled(records=20),

@@ -198,7 +198,7 @@ def _entry(snapshot: Snapshot, query: Query) -> Entry:
     if entry is None or not all(entry.column(*part) for part in wanted) or (query.with_open and not entry.running):
         raise NotYetError(
             f"the database has no table with all columns of the present {query.aggregate.name}",
-            "restart `surecount view` with this pipeline file",
+            "`surecount doctor` tells if this file is deployed; if it is, restart `surecount view` with it",
         )
     return entry
 

@@ -6,6 +6,7 @@ from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 from enum import IntEnum
+from functools import cached_property
 from operator import itemgetter
 from typing import NamedTuple
 
@@ -70,13 +71,18 @@ class Inputs:
         self._reads_raw_topics = not versions[-1].pipeline.has_ingest
         self._arrivals = [Arrivals(one.pipeline) for one in versions] if versions[-1].pipeline.is_inline else []
         self._version_at, self._plans = ConfigVersions(versions), plans
-        self._truths = list(map(_truth, versions))
+        self._versions = versions
         self._own_times = list(map(own_times_of, versions))
         self._reject_limits = [version.limit_of(version.pipeline.topics.rejects) for version in versions]
         self._measures = list(map(measures_of, plans.all))
         self.aggregates = len(plans.all)
         self._id_fields = [version.pipeline.source.id_fields for version in versions]
         self._numbers = PathwayPartitions()
+
+    @cached_property
+    def _truths(self) -> list[Truth]:
+        """Only when records come: a continuous audit begins before the ledger has told it whose code to import."""
+        return list(map(_truth, self._versions))
 
     def counted(
         self,

@@ -57,7 +57,7 @@ _SETTLED = re.compile(r"settled-\d+\.json")
 _RESTATED = re.compile(r"restated-\d+\.json")
 _DEPLOYED = re.compile(r"deployed-(\d+)\.json")
 _IDENTITY, _RECOVERY, _RECOVERED = "ledger.json", "recovery.json", "recovered.json"
-_REBUILD = "rebuild.json"
+_REBUILD, _HELD = "rebuild.json", "held.json"
 _RESTORE = "restore the file from a backup"
 _SEE_JOBS = "see `surecount jobs`, then run the command again"
 _known_code: dict[str, Code] = {}
@@ -355,6 +355,23 @@ class Ledger:
         """
         content = {"version": VERSION, "at_ms": now_ms(), "snapshot": snapshot}
         self._create_or_match(_file(run, "stopped"), content, f"{self._name} was stopped by another command")
+
+    def hold(self) -> None:
+        """Record that a person has stopped the job. It holds until the next run, and only for this folder.
+
+        Whoever copies a stopped job's ledger to another place wants it to run there.
+        """
+        if runs := begun(self.runs()):
+            self._folder.write(_HELD, json.dumps({"version": VERSION, **self._hold_of(runs[-1])}).encode())
+
+    def is_held(self) -> bool:
+        """Whether the last run has ended by :meth:`hold`."""
+        if _HELD not in self._folder.files() or not (runs := begun(self.runs())):
+            return False
+        return self._hold_of(runs[-1]).items() <= self._read(_HELD).items()
+
+    def _hold_of(self, run: Run) -> dict[str, Any]:
+        return {"run": run.number, "folder": self._folder.uri}
 
     def finished(self, run: Run) -> None:
         """Record that a bounded run has come to the end of its input."""

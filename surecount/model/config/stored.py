@@ -9,6 +9,9 @@ from surecount.model.config import Kafka, Pathway, Pipeline, parse
 from surecount.model.config.aggregate import NO_RULES
 from surecount.model.config.generations import default_topic
 from surecount.model.config.kept_rules import KeptRules, following
+from surecount.model.config.pipeline import JournalTopics
+
+_OTHER_TABLES = ("view", "spool", "audit")
 
 
 def config_of(pipeline: Pipeline) -> dict[str, Any]:
@@ -25,6 +28,15 @@ def config_of(pipeline: Pipeline) -> dict[str, Any]:
     content["kafka"].pop("properties", None)
     for pathway in content["source"]["pathway"]:
         pathway.pop("properties", None)
+    return content
+
+
+def whole_config_of(pipeline: Pipeline) -> dict[str, Any]:
+    """As :func:`config_of`, and also the settings that no job reads."""
+    content = config_of(pipeline) | {name: getattr(pipeline, name).model_dump(mode="json") for name in _OTHER_TABLES}
+    content["topics"] |= {name: getattr(pipeline.topics, name) for name in JournalTopics._fields}
+    for dumped, aggregate in zip(content["aggregate"], pipeline.aggregate, strict=True):
+        dumped |= aggregate.model_dump(mode="json", include={*NO_RULES})
     return content
 
 
@@ -50,11 +62,29 @@ def _clients(clients: Kafka | Pathway) -> dict[str, Any]:
     return {"properties": clients.properties, "security": None if security is None else security.model_dump()}
 
 
+def with_addresses_of(pipeline: Pipeline, other: Pipeline) -> Pipeline:
+    """The pipeline with the addresses and logins that ``other`` has for Kafka, pathways and the schema registry."""
+    source = pipeline.source
+    reached = {
+        one.name: {name: getattr(one, name) for name in ("bootstrap_servers", "properties", "security")}
+        for one in other.source.pathway
+        if other.is_relayed(one)
+    }
+    pathways = []
+    for one in source.pathway:
+        at_home = {"bootstrap_servers": one.bootstrap_servers and other.kafka.bootstrap_servers}
+        pathways.append(one.with_defaults(**(reached.get(one.name, {}) if pipeline.is_relayed(one) else at_home)))
+    registry = source.registry and (other.source.registry or source.registry)
+    source = source.with_defaults(pathway=pathways, registry=registry)
+    return pipeline.model_copy(update={"kafka": other.kafka, "source": source})
+
+
 def with_rest_of(stored: Pipeline, present: Pipeline) -> Pipeline:
-    """Complete a stored configuration with the settings of ``present`` that are never stored."""
-    kept = {name: getattr(present.topics, name) for name in ("journal", "periods", "retention")}
+    """Give a stored configuration the addresses of ``present``, and those of its settings that are never stored."""
+    stored = with_addresses_of(stored, present)
+    kept = {name: getattr(present.topics, name) for name in (*JournalTopics._fields, "retention")}
     topics = stored.topics.model_copy(update=kept)
-    tables = {name: getattr(present, name) for name in ("view", "spool", "audit")}
+    tables = {name: getattr(present, name) for name in _OTHER_TABLES}
     return with_rest_of_aggregates(stored.model_copy(update={"topics": topics, **tables}), present)
 
 

@@ -20,7 +20,7 @@ from surecount.model.config import Job, Kafka, Pipeline
 from surecount.operate.doctor import ask_flink, ask_journal, ask_kafka, lost_state, topic_ids
 from surecount.operate.doctor.ask_rights import lacking, transactional_ids
 from surecount.operate.doctor.checks import BEFORE_START, CHECKS
-from surecount.operate.doctor.facts import NOT_ASKED, Away, Broken, Facts, KafkaFacts, LedgerFacts, Unknown
+from surecount.operate.doctor.facts import NOT_ASKED, AskFile, Away, Broken, Facts, KafkaFacts, LedgerFacts, Unknown
 from surecount.operate.doctor.findings import Row, alarming, examine, is_blind, of_check
 from surecount.operate.doctor.hiccups import confirmed
 from surecount.operate.doctor.schema_rules import ask_misfits, ask_records, ask_registry
@@ -30,7 +30,12 @@ __all__ = ["CHECKS", "Row", "check_start", "diagnose", "gather", "refuse_failed"
 
 
 def diagnose(
-    pipeline: Pipeline, flink: Flink, environment: Mapping[str, str], accept: Collection[str] = ()
+    pipeline: Pipeline,
+    flink: Flink,
+    environment: Mapping[str, str],
+    accept: Collection[str] = (),
+    *,
+    ask_file: AskFile | None = None,
 ) -> list[Row]:
     """Run all checks of a pipeline. ``environment`` is that of Flink's client, whose JVM lists transactions.
 
@@ -42,7 +47,7 @@ def diagnose(
     def look() -> Facts:
         flink.free_slots()
         Admin(pipeline.kafka, trusts_one=True).metadata()
-        facts = gather(pipeline, flink, environment)
+        facts = gather(pipeline, flink, environment, ask_file=ask_file)
         if away := next((fact for fact in (facts.kafka, facts.settings) if isinstance(fact, Away)), None):
             raise SurecountError(away.why)
         return lost_state.with_witnesses(facts, flink)
@@ -61,6 +66,7 @@ def gather(
     *,
     costly: bool = True,
     earlier: Facts | None = None,
+    ask_file: AskFile | None = None,
 ) -> Facts:
     """Gather the facts about a pipeline. Those of a cluster that does not answer are :class:`Away`.
 
@@ -111,6 +117,7 @@ def gather(
         sampled=ask_records(pipeline) if costly and not problem and isinstance(own, KafkaFacts) else NOT_ASKED,
         journal=own if isinstance(own, Away) else ask_kafka.or_unknown(lambda: ask_journal.journal(pipeline)),
         ledger=_ledger(pipeline, flink, own if isinstance(own, Away) else away),
+        file=runs if isinstance(runs, Unknown) else ask_file(runs) if ask_file else NOT_ASKED,
     )
 
 

@@ -20,6 +20,8 @@ from surecount.operate.doctor import (
 )
 from surecount.operate.doctor.findings import Check
 
+DEPLOYED = "deployed"
+
 CHECKS: tuple[Check, ...] = (
     Check(
         "transaction_max_timeout",
@@ -276,6 +278,13 @@ CHECKS: tuple[Check, ...] = (
         "a job that is down counts nothing, and must be back before the retention of its inputs and outputs ends",
         "`surecount start`",
         job_rules.running,
+    ),
+    Check(
+        DEPLOYED,
+        "whether the pipeline file and your code are those that the jobs run",
+        "until a deploy succeeds, the old rules and prices count",
+        "`surecount deploy PIPELINE` applies the file, or says why it cannot; or change the file back",
+        job_rules.deployed,
     ),
     Check(
         "decoding",

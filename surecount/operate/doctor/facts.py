@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
@@ -258,6 +258,19 @@ class Sampled:
 
 
 @dataclass(frozen=True)
+class FileFacts:
+    """How the pipeline file ``name`` differs from the newest ``run``, if there is one."""
+
+    name: str
+    run: Run | None = None
+    changes: tuple[str, ...] = ()
+
+
+AskFile = Callable[[Mapping[str, tuple[Run, ...]]], FileFacts]
+"""Compares the file with the runs of each job. The plan of an upgrade does that, which the doctor cannot import."""
+
+
+@dataclass(frozen=True)
 class Facts:
     """All facts for the rules. Facts about jobs are keyed by the job's short name.
 
@@ -299,6 +312,7 @@ class Facts:
     sampled: Sampled | Unknown = NOT_ASKED
     ledger: LedgerFacts | Unknown = NOT_ASKED
     gaps: tuple[Gap, ...] = ()
+    file: FileFacts | Unknown = NOT_ASKED
 
     def accepts(self, code: str) -> bool:
         """Whether this start, or an earlier run of the pipeline, accepts the refusals with a code."""

@@ -122,6 +122,19 @@ def running(facts: Facts) -> Iterator[Finding]:
             yield Finding("fail", f"{job} does not run, but run {last.number} ({last.job_id}) was not stopped")
 
 
+def deployed(facts: Facts) -> Iterator[Finding]:
+    """The pipeline file is what the jobs run."""
+    file = require(facts.file)
+    if file.run is None:
+        yield Finding("ok", "no job was started yet")
+        return
+    version = f"the version of run {file.run.number}, from {timestamp(file.run.started_ms)}"
+    if file.changes:
+        yield Finding("fail", f"{file.name} is not deployed, and {version}, counts: {'; '.join(file.changes)}")
+    else:
+        yield Finding("ok", f"{file.name} is {version}")
+
+
 def _last_run(runs: tuple[Run, ...]) -> Run | None:
     return next(reversed(begun(runs)), None)
 

@@ -15,21 +15,23 @@ from surecount.cluster.flink.snapshots import Folders, kept_reader
 from surecount.errors import SurecountError
 from surecount.history.generations import runs_of
 from surecount.history.journal.reading import read_decided
-from surecount.history.runs import read_runs
 from surecount.model.config import Job, Pipeline
 from surecount.operate.lifecycle import prune
+from surecount.operate.lifecycle.control import Control
+from surecount.operate.lifecycle.file_changes import file_facts
 from surecount.operate.lifecycle.life import Life
 from surecount.operate.lifecycle.predecessor import refuse_beside_predecessor
 from surecount.operate.lifecycle.restore import newest_snapshot
+from surecount.operate.lifecycle.what_runs import WhatRuns
 
 _KEPT_SNAPSHOTS = 5
 
 
 @dataclass(frozen=True)
 class Attempt:
-    """The steps around a deploy of ``pipeline``. The methods raise SurecountError."""
+    """The steps around a deploy of ``file``. The methods raise SurecountError."""
 
-    pipeline: Pipeline
+    what_runs: WhatRuns
     file: Path
     flink: Flink
     environment: dict[str, str]
@@ -39,20 +41,39 @@ class Attempt:
         """Resume the jobs, deploy the file, and remove the snapshots that restarts have left behind."""
         with kept_reader(self.environment):
             self._resume()
+        if held := [job.name for job in self._jobs() if self._is_held(job)]:
+            self.tell(f"{' and '.join(held)} was stopped, and stays so until `surecount start` or `surecount deploy`")
+            return
         try:
             deploy()
         except SurecountError as error:
             with suppress(SurecountError):
                 self._resume()  # the deploy may have cancelled a job
             raise error.saying(f"{error.message}\n{self._what_runs()}") from error
+        self.what_runs.pipeline(read_decided(self.pipeline))  # notes what runs, for a start with a broken file
         with suppress(SurecountError):  # the next attempt removes them
             self._prune()
+
+    def stop(self) -> None:
+        """Stop the jobs as they run, whatever the file says. Unlike a person's stop, this one ends with an attempt."""
+        pipeline = self.what_runs.pipeline(read_decided(self.pipeline))
+        control = Control(pipeline, self.file, self.flink, self.environment, on_note=self.tell)
+        for job, path in control.stop(pipeline.jobs).items():
+            self.tell(f"{job.name} stopped with {path}")
+
+    @property
+    def pipeline(self) -> Pipeline:
+        """The last version of the file that could be read."""
+        return self.what_runs.written
+
+    def _is_held(self, job: Job) -> bool:
+        return Ledger(Folders.of(self.flink).savepoints, job.name).is_held()
 
     def _resume(self) -> None:
         """Start each job that does not run as the run that has made its newest snapshot, with that run's code."""
         folders = Folders.of(self.flink)
         for job in self._jobs():
-            if self.flink.running(job.name) is not None:
+            if self.flink.running(job.name) is not None or self._is_held(job):
                 continue
             ledger = Ledger(folders.savepoints, job.name)
             runs = folders.begun(ledger.runs())
@@ -83,8 +104,8 @@ class Attempt:
     def _what_runs(self) -> str:
         with suppress(SurecountError):
             if (jobs := self._jobs()) and all(self.flink.running(job.name) for job in jobs):
-                answering = self.pipeline.with_generation(read_decided(self.pipeline).current)
-                if read_runs(answering, self.file, self.flink)[1]:
+                savepoints = Folders.of(self.flink).savepoints
+                if file_facts(self.file, {job.short_name: Ledger(savepoints, job.name).runs() for job in jobs}).changes:
                     return f"{self.file.name} is not deployed, and the old version keeps running"
                 return f"the jobs run, but the deploy of {self.file.name} is not complete"
         return f"{self.file.name} is not deployed, and its jobs do not all run"

@@ -208,6 +208,13 @@ class Control(Life):
                 exit_code=1,
             )
 
+    def stop_for_good(self, jobs: Sequence[Job]) -> dict[Job, str]:
+        """As :meth:`stop`, for a person: `serve --with-job` does not start these jobs again."""
+        stopped = self.stop(jobs)
+        for job in stopped:
+            self.ledger(job).hold()
+        return stopped
+
     def _end(self, job: Job, running: FlinkJob) -> str:
         """The snapshot of a job that keeps failing is its last checkpoint, and empty if it has none."""
         cause = self.failing([job]).get(job)

@@ -15,12 +15,31 @@ from surecount.answers.view.snapshots import tally_of
 from surecount.answers.view.spans import local_time
 from surecount.cluster.flink.rest import RUNNING_STATES, Flink
 from surecount.errors import SurecountError
+from surecount.history.generations import as_deployed
 from surecount.model.config import Pipeline
+from surecount.model.config.aggregate import NO_RULES
 from surecount.model.config.generations import default_job
 from surecount.operate.doctor.formatting import rough_duration
-from surecount.operate.lifecycle.clusters import briefly, flink_url
+from surecount.operate.lifecycle.clusters import briefly, cluster_if_any, flink_url
 
 NOT_RUNNING, NO_ANSWER = "not running", "unknown"
+
+
+def as_counted(written: Pipeline, directory: Path, flink: str | None) -> Pipeline:
+    """The pipeline as the job counts that fills the database, or the file's if no ledger answers soon.
+
+    Raises UnavailableError.
+    """
+    found = [written]
+    if (cluster := cluster_if_any(directory, flink)) is not None:
+        generation = Answers(written).as_of().generation
+
+        def ask() -> None:
+            with suppress(ValueError, KeyError, TypeError):  # another program may have the port by now
+                found.append(as_deployed(written, generation, cluster) or written)
+
+        briefly(ask)
+    return found[-1]
 
 
 def job_states(
@@ -90,22 +109,35 @@ def check_kept(query: Query, answer: Answer, *, in_python: bool = False) -> None
 
 
 def about_question(
-    answers: Answers, query: Query, answer: Answer, file: Path, key: Sequence[str], *, in_python: bool = False
+    answers: Answers,
+    query: Query,
+    answer: Answer,
+    written: Pipeline,
+    file: Path,
+    key: Sequence[str],
+    *,
+    in_python: bool = False,
 ) -> Iterator[str]:
     """Say if the aggregate has left the pipeline's file, and why ``key``, as it was written, has no rows.
 
     With ``in_python``, advice names the parameters of ``Client.query``, and not options.
     """
     generation = answer.as_of.generation
-    follows_the_journal = not answers.pipeline.is_stated("generation") and generation > answers.pipeline.generation
-    if generation != answers.pipeline.generation and not follows_the_journal:
-        yield f"the answer is of generation {generation}, but {file.name} describes {answers.pipeline.generation}" + (
-            "; a view follows when `surecount rebuild` has switched" if generation < answers.pipeline.generation else ""
+    follows_the_journal = not written.is_stated("generation") and generation > written.generation
+    if generation != written.generation and not follows_the_journal:
+        yield f"the answer is of generation {generation}, but {file.name} describes {written.generation}" + (
+            "; a view follows when `surecount rebuild` has switched" if generation < written.generation else ""
         )
     if query.aggregate.name not in answers.pipeline.spec().by_name:
         yield f"{query.aggregate.name} is no longer in {file.name}: newer input is not counted in it"
+    elif _counting(answers.pipeline, query.aggregate.name) != _counting(written, query.aggregate.name):
+        yield f"the answer is by the rules that run; {file.name} has others for {query.aggregate.name}"
     if key and not tally_of(answer).rows and query.after is None:
         yield from about_key(answers, query, ", ".join(key), in_python=in_python)
+
+
+def _counting(pipeline: Pipeline, name: str) -> object:
+    return next((one.model_dump(exclude={*NO_RULES}) for one in pipeline.aggregate if one.name == name), None)
 
 
 def about_key(answers: Answers, query: Query, written: str, *, in_python: bool = False) -> Iterator[str]:

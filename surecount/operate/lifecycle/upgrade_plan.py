@@ -21,6 +21,7 @@ from surecount.model.spec import MEASURE_KINDS, Aggregate, Field
 from surecount.operate.lifecycle.restore_rules import Refusal, refused_successor
 
 _NAMED_FILES = 3
+_UNCHANGED = "is unchanged"
 
 
 @dataclass(frozen=True)
@@ -104,6 +105,15 @@ def plan(
     return Plan(job, run, changes, refusals, downtime, tuple(recount))
 
 
+def changes_of_file(pipeline: Pipeline, job: Job, run: Run, code: Code) -> Iterator[str]:
+    """Those lines of :func:`plan` that name a change of the user's files."""
+    was, pipeline = run.pipeline(), continuing(pipeline, [run])
+    yield from (line for line in _aggregates(was, pipeline) if not line.endswith(_UNCHANGED))
+    yield from _running(was, pipeline) if job.kind == "aggregate" else ()
+    yield from _settings(was, pipeline)
+    yield from () if job.is_relay else _users_code(run.code, code)
+
+
 def recount_command(plans: Iterable[Plan], pipeline: Pipeline, file: str) -> str | None:
     """The command that applies these plans to the past, if a recount would change anything."""
     names = dict.fromkeys(name for one in plans for name in one.recount)
@@ -129,7 +139,7 @@ def _aggregates(was: Pipeline, now: Pipeline) -> Iterator[str]:
         elif name not in before:
             yield f"aggregate {name!r} is added, and counts records after the savepoint"
         elif before[name] == after[name]:
-            yield f"aggregate {name!r} is unchanged"
+            yield f"aggregate {name!r} {_UNCHANGED}"
         else:
             old, new = (conditions_text(one.where) for side in (was, now) for one in side.aggregate if one.name == name)
             if before[name].where != after[name].where:

@@ -11,6 +11,7 @@ import threading
 import traceback
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from typing import Self
 
@@ -26,11 +27,12 @@ from surecount.audit.count.state import Status, status_of
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.flink.storage import Folder
 from surecount.errors import SurecountError
-from surecount.history.generations import as_deployed, current, own_folder
-from surecount.model import config
+from surecount.history.generations import own_folder
 from surecount.operate.doctor import gather
-from surecount.operate.doctor.facts import Facts, JournalFacts
+from surecount.operate.doctor.facts import Facts, FileFacts, JournalFacts
 from surecount.operate.doctor.open_rejects import WatchedRejects
+from surecount.operate.lifecycle.file_changes import file_facts
+from surecount.operate.lifecycle.what_runs import WhatRuns
 from surecount.operate.monitor.backups import newest_ms
 from surecount.operate.monitor.catalog import COLLECTED, METRICS
 from surecount.operate.monitor.collect import Collected, Samples, away, broken, broken_among, collect, newest_snapshots
@@ -52,7 +54,8 @@ class Watch:
     """Collect the facts about one pipeline.
 
     ``environment`` is that of Flink's client. ``backups`` is the folder with backups, and ``audits`` that of continuous
-    audits, if there is one. ``on_problem`` gets a line when a problem begins, from any thread.
+    audits, if there is one. ``on_problem`` gets a line when a problem begins, from any thread. ``notes`` is for
+    :class:`WhatRuns`.
     """
 
     def __init__(
@@ -63,8 +66,13 @@ class Watch:
         backups: Folder | None = None,
         on_problem: Callable[[str], None] = lambda _: None,
         audits: Path | None = None,
+        notes: Folder | None = None,
     ) -> None:
-        self.pipeline = self._written = config.load(file)
+        self._what_runs = WhatRuns(file, flink, notes)
+        self.pipeline = self._what_runs.written
+        self._seen: object = None
+        self.is_deployed = True
+        """False while the file is known to differ from what the jobs run."""
         self._file, self._flink, self._environment = file, flink, environment
         self._backups, self._audits, self._on_problem = backups, audits, on_problem
         self._costly: Facts | None = None
@@ -93,15 +101,15 @@ class Watch:
         costly = self._costly_in <= 0 and _one_at_a_time.acquire(blocking=wait)
         earlier = self._costly if self._costly_done % _JVM_EVERY else None
         try:
-            with self._flink.one_look() as flink:
-                facts = gather(self.pipeline, flink, self._environment, costly=costly, earlier=earlier)
-            facts = self._follow_switch(facts, costly=costly)
+            facts = self._follow_job(self._gather(costly=costly, earlier=earlier), costly=costly)
             if costly:
                 problems |= self._look_for_backups()
         finally:
             if costly:
                 _one_at_a_time.release()
         self._keep_costly(facts, costly=costly)
+        if isinstance(facts.file, FileFacts):
+            self.is_deployed = not facts.file.changes
         for job, at_ms in newest_snapshots(facts).items():
             self._snapshots[job] = max(at_ms, self._snapshots.get(job, 0))
         kept_for = headrooms(facts)
@@ -127,36 +135,38 @@ class Watch:
             clock.wait(ended, every_s)
 
     def _read_file(self) -> dict[str, str]:
-        """Read the pipeline file again. Returns a problem if it is not usable, and keeps the last version.
+        """Read the pipeline file again. Returns a problem if it is not usable.
 
         An unchanged file is validated again only with the costly facts, for the files that it names or imports.
         """
         content = _content_of(self._file)
         if content is not None and content == self._valid_content and self._costly_in > 0:
             return {}
-        self._valid_content = None
-        try:
-            loaded = config.load(self._file)
-        except SurecountError as error:
-            return {"file": f"{error.message}; the last valid version is used"}
-        if loaded.name != self.pipeline.name:
-            return {"file": f"{self._file} now describes {loaded.name}; restart the monitor to follow it"}
-        if loaded != self._written:
-            self.pipeline = self._written = loaded
-        self._valid_content = content
-        return {}
+        problem = self._what_runs.read_file()
+        self._valid_content = None if problem else content
+        self.pipeline = self._what_runs.pipeline()
+        return {"file": problem} if problem else {}
 
-    def _follow_switch(self, facts: Facts, *, costly: bool) -> Facts:
-        """Gather the facts again if they are not of the current generation."""
-        if not isinstance(facts.journal, JournalFacts) or facts.journal.damage:
+    def _gather(self, *, costly: bool, earlier: Facts | None = None) -> Facts:
+        written = None if self._valid_content is None else self._what_runs.written
+        ask_file = partial(file_facts, self._file, written=written)
+        with self._flink.one_look() as flink:
+            return gather(self.pipeline, flink, self._environment, costly=costly, earlier=earlier, ask_file=ask_file)
+
+    def _follow_job(self, facts: Facts, *, costly: bool) -> Facts:
+        """Gather the facts again if the job has other rules, or another generation is the current one."""
+        journal = None
+        if isinstance(facts.journal, JournalFacts) and not (facts.journal.damage or facts.journal.log.is_hidden):
+            journal = facts.journal.log
+        run = facts.file.run if isinstance(facts.file, FileFacts) else None
+        seen = run and run.job_id, journal and journal.current
+        if seen == self._seen:
             return facts
-        if facts.journal.log.current == self.pipeline.generation:
-            if costly and self.pipeline.generation != self._written.generation:  # an upgrade may have followed
-                self.pipeline = as_deployed(self._written, self.pipeline.generation, self._flink) or self.pipeline
-            return facts
-        self.pipeline = current(self._written, self._flink)
-        self._snapshots.clear()
-        return gather(self.pipeline, self._flink, self._environment, costly=costly)
+        before, self._seen = self.pipeline, seen
+        self.pipeline = self._what_runs.pipeline(journal)
+        if self.pipeline.generation != before.generation:
+            self._snapshots.clear()
+        return facts if self.pipeline == before else self._gather(costly=costly)
 
     def _look_for_backups(self) -> dict[str, str]:
         if self._backups is not None:
@@ -245,9 +255,14 @@ class Exporter:
         """The pipelines whose collection takes too long, or has ended."""
         return [watch.pipeline.name for watch in self._watches if not watch.is_fresh(self._fresh_s)]
 
+    @property
+    def not_deployed(self) -> list[str]:
+        """The pipelines whose file differs from what the jobs run."""
+        return [watch.pipeline.name for watch in self._watches if not watch.is_deployed]
+
 
 def application(exporter: Exporter, *, is_local: bool) -> ASGIApp:
-    """Answer ``/metrics`` and ``/healthz``. If ``is_local``, answer only requests that name this machine."""
+    """Answer ``/metrics``, ``/healthz`` and ``/livez``. If ``is_local``, only requests that name this machine."""
     registry = CollectorRegistry()
     registry.register(exporter)
     metrics: ASGIApp = make_asgi_app(registry)
@@ -258,10 +273,13 @@ def application(exporter: Exporter, *, is_local: bool) -> ASGIApp:
             return PlainTextResponse(refusal, 403)
         if scope["path"] == "/metrics":
             return metrics
-        if scope["path"] != "/healthz":
-            return PlainTextResponse("see /metrics and /healthz\n", 404)
+        if scope["path"] not in ("/healthz", "/livez"):
+            return PlainTextResponse("see /metrics, /healthz and /livez\n", 404)
         if stuck := exporter.stuck:
             return PlainTextResponse(f"no collection of {', '.join(stuck)}\n", 503)
+        # A restart does not cure a refused file.
+        if scope["path"] == "/healthz" and (names := exporter.not_deployed):
+            return PlainTextResponse(f"the file of {', '.join(names)} is not deployed; see `surecount doctor`\n", 503)
         return PlainTextResponse("ok\n")
 
     return lambda scope, receive, send: answer_to(scope)(scope, receive, send)

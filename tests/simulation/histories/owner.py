@@ -23,6 +23,7 @@ from tests.simulation.histories.questions import Questions
 from tests.simulation.histories.rebuilds import CONSENT, Rebuilds
 from tests.simulation.histories.rules import DAY, ENVS, HOUR, MINUTE, Event, iso, kept_ms, ms_of
 from tests.simulation.histories.stage import Done, Trouble
+from tests.simulation.histories.wishes import start_services
 
 _OLD = 10 * DAY
 """Far beyond the horizon."""
@@ -149,6 +150,9 @@ class Owner:
                 self._old_records.note(sent)
             self._stage.work_a_little()
         return day
+
+    def wish(self) -> None:
+        start_services(self._desk, self._questions, self._random)
 
     def junk(self) -> None:
         self._producer.send_junk(self._random)

@@ -62,7 +62,9 @@ def plan_of(seed: int) -> Plan:
         last = len(steps) - 4 if plan.input_days in (None, 400) else len(steps) // 4
         steps.insert(random.randint(1, max(1, last)), _step(random, "rebuild"))
     rules = replace(plan.rules, publishes=Random(f"{seed} publish").random() < 0.5)
-    return replace(plan, rules=rules, steps=_with_outages(steps, Random(f"{seed} outages")))
+    steps, random = [*_with_outages(steps, Random(f"{seed} outages"))], Random(f"{seed} wishes")
+    steps.insert(random.randint(1, len(steps) - 4), Step("wish", random.randrange(1000)))
+    return replace(plan, rules=rules, steps=tuple(steps))
 
 
 def _with_outages(steps: list[Step], random: Random) -> tuple[Step, ...]:

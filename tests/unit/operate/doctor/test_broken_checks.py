@@ -101,7 +101,7 @@ def run_doctor(monkeypatch, tmp_path):
 
     def run(*looks, expect):
         left = list(looks)
-        monkeypatch.setattr(doctor, "gather", lambda *_: replace(FACTS, **left.pop(0)))
+        monkeypatch.setattr(doctor, "gather", lambda *_, **__: replace(FACTS, **left.pop(0)))
         rows = json.loads(invoke("doctor", file, "--json", expect=expect))
         assert not left
         return {row["id"]: row["state"] for row in rows if row["state"] != "ok"}

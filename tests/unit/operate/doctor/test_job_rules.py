@@ -9,6 +9,7 @@ import pytest
 
 from surecount.operate.doctor import job_rules
 from surecount.operate.doctor.facts import (
+    FileFacts,
     Offsets,
     PartitionState,
     Slots,
@@ -38,6 +39,7 @@ PROBLEMS: list[tuple[str, str, dict[str, Any], str]] = [
     ("running", "fail", NOT_RUNNING, f"run 1 ({RUN.job_id}) was not stopped"),
     ("running", "fail", job(other_ids=("b" * 32,)), "aggregate runs 2 times, as jobs "),
     ("running", "warn", job(state="RESTARTING", cause="it broke"), "aggregate is RESTARTING: it broke"),
+    ("deployed", "fail", {"file": FileFacts("shop.toml", RUN, ("a new key",))}, "the version of run 1, from "),
     ("restarts", "fail", job(restarts=2, restarted_ms=NOW - 90_000, cause="it broke"), "2 times, the last 90 s ago"),
     ("checkpoints", "fail", job(failed_in_a_row=2, failed_why="slow"), "the last 2 checkpoints failed: slow"),
     ("checkpoints", "fail", job(interval_ms=None, timeout_ms=None), "takes no checkpoints"),

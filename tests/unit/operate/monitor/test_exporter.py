@@ -26,7 +26,8 @@ from surecount._util.waiting import wait_until
 from surecount.cli.main import app
 from surecount.cluster.flink.rest import Flink
 from surecount.errors import SurecountError
-from surecount.operate.doctor.facts import Away, Broken
+from surecount.model import config
+from surecount.operate.doctor.facts import Away, Broken, FileFacts
 from surecount.operate.monitor import exporter
 from surecount.operate.monitor.catalog import CHECK_STATE, CLUSTER_UP, COLLECTED
 from surecount.operate.monitor.exporter import COSTLY_EVERY, Exporter, Watch, application
@@ -63,7 +64,7 @@ class Clusters:
         self.costly: list[bool] = []
         self.wait: Callable[[], object] = lambda: None
 
-    def gather(self, pipeline, _flink, _environment, *, costly, earlier=None):  # noqa: ARG002
+    def gather(self, pipeline, _flink, _environment, *, costly, earlier=None, ask_file=None):  # noqa: ARG002
         self.costly.append(costly)
         self.wait()
         return replace(FACTS, pipeline=pipeline, **self.changes)
@@ -137,8 +138,8 @@ def test_old_samples_disappear_except_for_their_time(watch: Watch, clusters: Clu
 
 
 def test_an_unchanged_file_is_validated_only_with_the_costly_facts(watch, monkeypatch):
-    loaded, load = [], exporter.config.load
-    monkeypatch.setattr(exporter.config, "load", lambda file: loaded.append(file) or load(file))
+    loaded, load = [], config.load
+    monkeypatch.setattr(config, "load", lambda file: loaded.append(file) or load(file))
     for _ in range(2 * COSTLY_EVERY):
         watch.collect()
     assert len(loaded) == 2
@@ -221,10 +222,15 @@ def test_a_scrape_does_not_wait_for_a_cluster(
             up = 'surecount_cluster_up{cluster="flink",pipeline="shop"} 1.0'
             wait_until(lambda: up in get(f"{url}/metrics")[1], 10, "facts")
             assert get(f"{url}/metrics?name[]=surecount_cluster_up")[1].count("# HELP") == 1
+        clusters.changes = {"file": FileFacts("shop.toml", changes=("a new key",))}
+        with served(watch) as url:
+            wait_until(lambda: not watch.is_deployed, 10, "a collection")
+            assert get(f"{url}/healthz")[0] == 503
+            assert get(f"{url}/livez") == (200, "ok\n")
         # A collection that never ends.
         monkeypatch.setattr(exporter, "_LONGEST_S", -1)
         with served(watch) as url:
-            assert get(f"{url}/healthz") == (503, "no collection of shop\n")
+            assert get(f"{url}/healthz") == get(f"{url}/livez") == (503, "no collection of shop\n")
             assert 'surecount_collected_timestamp_seconds{pipeline="shop"} 1.8e+09' in get(f"{url}/metrics")[1]
             assert "surecount_cluster_up" not in get(f"{url}/metrics")[1]
     finally:
