@@ -132,14 +132,14 @@ class Served:
     def __init__(self, project, options, variables):
         self._project, self._options, self._variables = project, options, variables
         taken = set()
-        self._port, self._metrics_port = ports.pick(taken), ports.pick(taken)
+        self._port, self.metrics_port = ports.pick(taken), ports.pick(taken)
         named = [option.removeprefix("--dir=") for option in options if option.startswith("--dir=")]
         self.directory = project.folder / (named or [".surecount"])[0]
         self.log = project.logs / f"serve-{self._port}.log"
         self.start()
 
     def start(self):
-        addresses = [f"--listen=127.0.0.1:{self._port}", f"--metrics=127.0.0.1:{self._metrics_port}"]
+        addresses = [f"--listen=127.0.0.1:{self._port}", f"--metrics=127.0.0.1:{self.metrics_port}"]
         with self.log.open("ab") as log:
             self._read_to = log.tell()
             self.process = subprocess.Popen(
