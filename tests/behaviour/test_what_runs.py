@@ -70,6 +70,22 @@ def test_a_view_that_has_never_run_takes_the_rules_of_the_job(simulate):
     assert owner.amounts() == {1: 7}
 
 
+@pytest.mark.parametrize("settings", ["", 'running = "10 s"\n'])
+def test_without_a_ledger_another_key_gets_an_error_and_no_empty_answer(simulate, monkeypatch, settings):
+    owner = Publishing(simulate, settings)
+    owner.send(7)
+    owner.skip_to("2025-01-02")
+    owner.expect({1: 7})
+    owner.edit(*WITH_ENV)
+    with monkeypatch.context() as patch:
+        for module in ("cli.view", "operate.lifecycle.query_notes"):
+            patch.setattr(f"surecount.{module}.cluster_if_any", lambda *_: None)
+        assert owner.run.attempt("view", "--once").code
+        assert "only by another key" in owner.run.attempt("query", "daily").err
+    owner.edit(*reversed(WITH_ENV))
+    assert owner.amounts() == {1: 7}
+
+
 def test_a_service_keeps_the_rules_of_the_job_while_flink_is_down(simulate, monkeypatch):
     def refuse(*_):
         raise SurecountError("Flink does not answer")

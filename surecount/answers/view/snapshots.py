@@ -200,7 +200,19 @@ def _entry(snapshot: Snapshot, query: Query) -> Entry:
             f"the database has no table with all columns of the present {query.aggregate.name}",
             "`surecount doctor` tells if this file is deployed; if it is, restart `surecount view` with it",
         )
+    # A view without a run ledger makes tables for any file. Their emptiness would pass for a time without usage.
+    others = [one for one in snapshot.entries.values() if one.shape.aggregate == query.aggregate.name and one != entry]
+    if others and not _has_rows(snapshot, entry) and any(_has_rows(snapshot, other) for other in others):
+        raise NotYetError(
+            f"the database has totals of {query.aggregate.name} only by another key",
+            "`surecount doctor` tells if this file is deployed; if it is, wait for the first result",
+        )
     return entry
+
+
+def _has_rows(snapshot: Snapshot, entry: Entry) -> bool:
+    tables = [snapshot.tables.windows(entry), *([snapshot.tables.running(entry)] if entry.running else [])]
+    return any(snapshot.connection.execute(select(table).limit(1)).first() for table in tables)
 
 
 def read_rows(snapshot: Snapshot, query: Query, into: Into | None = None) -> Answer:
