@@ -11,7 +11,7 @@ from confluent_kafka import KafkaError, KafkaException
 from confluent_kafka import TopicPartition as ClientPartition
 
 from surecount._util import clock
-from surecount._util.waiting import wait_until
+from surecount._util.waiting import WaitTimeoutError, wait_until
 from surecount.cluster.kafka import clients, kept
 from surecount.cluster.kafka.admin import Admin
 from surecount.cluster.kafka.clients import Consumer
@@ -108,6 +108,20 @@ def reported(consumer: Consumer) -> KafkaError | None:
     while (message := consumer.poll(0)) is not None and not lacks_right(found):
         found = message.error()
     return found
+
+
+def committed_when_decided(
+    kafka: Kafka, group: str, topic_partitions: Iterable[tuple[str, int]], timeout_s: float
+) -> dict[tuple[str, int], int]:
+    """Like :func:`committed`, but it outwaits an open transaction with offsets, during which Kafka does not answer."""
+    wanted = [*topic_partitions]
+    until_s = clock.monotonic() + timeout_s
+    while True:
+        try:
+            return committed(kafka, group, wanted)
+        except WaitTimeoutError:
+            if clock.monotonic() >= until_s:
+                raise
 
 
 def committed(kafka: Kafka, group: str, topic_partitions: Iterable[tuple[str, int]]) -> dict[tuple[str, int], int]:

@@ -37,6 +37,10 @@ def replayed_positions(record: Reject) -> list[str]:
     return [(value or b"").decode(errors="replace") for name, value in record.headers if as_sent(name) in names]
 
 
+_KILLED_REPLAY_S = 90.0
+"""Kafka aborts the transaction of a killed replay after a minute, and looks for such every 10 s."""
+
+
 class PastReplays:
     """Asks the replay topic, and the committed offsets of these ``partitions`` of the rejects topic."""
 
@@ -86,7 +90,9 @@ class PastReplays:
             self._offsets[reject.reason] = {}
             group = self._pipeline.group_id(f"replay.{reject.reason}")
             with suppress(DeniedError):
-                self._offsets[reject.reason] = consumer_groups.committed(self._pipeline.kafka, group, self._partitions)
+                self._offsets[reject.reason] = consumer_groups.committed_when_decided(
+                    self._pipeline.kafka, group, self._partitions, _KILLED_REPLAY_S
+                )
         return self._offsets[reject.reason].get((self._pipeline.topics.rejects, reject.partition))
 
     def _can_be_sent(self, reject: Reject) -> bool:
