@@ -55,6 +55,7 @@ FORMATS = (
     Format("[entry of the journal](../contracts/journal.md#an-entry)", _MEMBER, "history.journal.entries"),
     Format("[statement](../contracts/statement.md)", f"{_MEMBER} in its first line", "history.periods.statement"),
     Format("note of the first run", _MEMBER, "history.evidence.input.cut_start"),
+    Format("note of a removal", _MEMBER, "history.journal.removals"),
     Format("[list of dropped records](../contracts/dropped.md)", "`v`", "history.dropped"),
     Format("[tables of the view](../contracts/tables.md)", f"{_MEMBER} in `_view`", "answers.view.migrations"),
     Format("report of a view", f"{_MEMBER} in its commit's metadata", "answers.view.reports"),

@@ -9,7 +9,7 @@ import typer
 
 from surecount.cli.console import AsJson, Directory, PipelineFile, out, print_json
 from surecount.cluster.kafka.grants import grant as give
-from surecount.cluster.kafka.rights import ROLES, Needed, Role, needed
+from surecount.cluster.kafka.rights import ALL_ROLES, ROLES, Needed, Role, needed
 from surecount.cluster.kafka.rights import principal as user_of
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY, Stack
 from surecount.errors import SurecountError
@@ -27,7 +27,8 @@ def acls(
         ),
     ] = None,
     role: Annotated[
-        list[str] | None, typer.Option(help=f"Select a role: {', '.join(ROLES)}; repeatable, default: all.")
+        list[str] | None,
+        typer.Option(help=f"Select a role: {', '.join(ALL_ROLES)}; repeatable, default: all but remover."),
     ] = None,
     grant: Annotated[bool, typer.Option(help="Grant the rights on the local stack, as its admin.")] = False,
     directory: Directory = DEFAULT_DIRECTORY,
@@ -49,9 +50,9 @@ def acls(
 
 
 def _roles(names: Sequence[str]) -> list[Role]:
-    if unknown := [name for name in names if name not in ROLES]:
-        raise SurecountError(f"--role {unknown[0]}: no such role", f"the roles are {', '.join(ROLES)}")
-    return [role for role in ROLES if role in names]
+    if unknown := [name for name in names if name not in ALL_ROLES]:
+        raise SurecountError(f"--role {unknown[0]}: no such role", f"the roles are {', '.join(ALL_ROLES)}")
+    return [role for role in ALL_ROLES if role in names]
 
 
 def _principal(pipeline: Pipeline, kafka: Kafka) -> str:
@@ -60,7 +61,7 @@ def _principal(pipeline: Pipeline, kafka: Kafka) -> str:
 
 def _lines(roles: Sequence[Role], wanted: Iterable[tuple[Needed, str]]) -> Iterable[str]:
     for role in roles:
-        yield f"# {role}: {ROLES[role]}"
+        yield f"# {role}: {ALL_ROLES[role]}"
         yield from (f"{one.right.acl(one.kafka, who)}  # {one.why}" for one, who in wanted if one.role == role)
 
 

@@ -136,6 +136,9 @@ def _plan(plan: DeployPlan, clocks: Clocks) -> Iterator[str]:
         yield "what changes:"
         yield from (f"  {change}" for change in changes)
     yield "what deploy does:"
+    if plan.ends_books is not None:
+        yield "  begin new books, since a removed pipeline of this name has counted other raw records"
+        yield "    its voids and dismissals no longer hold, and `surecount periods list` still shows its statements"
     if plan.rebuild:
         yield f"  count all raw records again, as generation {plan.generation}, and switch to it, because"
         yield from (f"    {reason}" for reason in plan.rebuild)

@@ -56,6 +56,11 @@ def journal(
     if as_json:
         print_json([{"id": entry.id, **to_dict(entry)} for entry in found.entries])
         return
+    for number, entries in enumerate(found.ended, 1):
+        out.print(f"books {number}, of a removed pipeline of this name:\n", style="bold")
+        for line in lines(Journal(entries)):
+            out.print(line, soft_wrap=True)
+        out.print(f"\nbooks {number} end here; these entries decide no number any more\n", style="bold")
     for line in lines(found, Clocks.of(loaded)):
         out.print(line, soft_wrap=True)
 

@@ -40,6 +40,7 @@ COMMANDS = {
     "savepoint": ("life.savepoint", "Take a savepoint of each running job; the jobs keep running."),
     "rescale": ("life.rescale", "Restart jobs from savepoints, with another parallelism."),
     "upgrade": ("upgrade.upgrade", "Upgrade jobs to the present file and code; roll back on failure."),
+    "remove": ("remove.remove", "Stop a pipeline's jobs, and delete their topics, snapshots and tables."),
     "backup": ("backup.backup", "Back up savepoints, run ledger, topic settings and offsets."),
     "recover": ("backup.recover", "Restore a backup on a stack with mirrored or restored topics."),
     "rebuild": ("rebuild.rebuild", "Count a new generation from the raw topics, prove it, and switch to it."),
@@ -72,7 +73,7 @@ _GROUPS = {
     "Write a pipeline": ("new", "check", "test", "run", "size", "topics", "acls"),
     "Run a local stack": ("up", "down", "demo"),
     "Send records": ("send", "spool", "generate"),
-    "Run jobs": ("deploy", "submit", "jobs", "stop", "start", "rescale", "upgrade"),
+    "Run jobs": ("deploy", "submit", "jobs", "stop", "start", "rescale", "upgrade", "remove"),
     "Read results": ("serve", "watch", "view", "query", "rejects"),
     "Answer for a number": ("explain", "recount", "void", "close", "periods", "journal"),
     "Check health": ("status", "doctor", "audit", "monitor", "chaos"),
@@ -80,7 +81,7 @@ _GROUPS = {
 }
 _LONG = {
     *("up", "run", "demo", "chaos", "submit", "stop", "start", "savepoint", "rescale", "upgrade", "backup", "recover"),
-    *("deploy", "rebuild", "audit", "explain", "void", "recount", "close", "doctor"),
+    *("deploy", "rebuild", "audit", "explain", "void", "recount", "close", "doctor", "remove"),
 }
 """The commands that show a sign of life if their imports or their first requests take long."""
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import shutil
 import sys
 from collections.abc import Mapping
+from dataclasses import replace
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -35,7 +36,7 @@ Name = Annotated[str, typer.Argument(metavar="NAME", help="Take the period with 
 def list_(pipeline: PipelineFile, as_json: AsJson = False) -> None:
     """List the closed periods, in the order of closing."""
     loaded = opening.load(pipeline)
-    periods = read_journal(loaded).periods.values()
+    periods = [replace(close, name=name) for name, close in read_journal(loaded).statements.items()]
     if as_json:
         print_json([*map(summary, periods)])
     elif not periods:
@@ -160,8 +161,8 @@ def verify(
         raise SurecountError("verify takes PIPELINE FILE, or FILE --digest SHA256, or PIPELINE")
     loaded = opening.load(paths[0]) if len(paths) == 2 or digest is None else None
     if loaded is not None and len(paths) == 1:
-        periods = read_journal(loaded).periods.values()
-        checks = {f"period {close.name}": stored.verify_stored(loaded, close) for close in periods}
+        periods = read_journal(loaded).statements.items()
+        checks = {f"period {name}": stored.verify_stored(loaded, close) for name, close in periods}
     else:
         checks = {str(paths[-1]): stored.verify_file(paths[-1], pipeline=loaded, digest=digest)}
     is_valid = all(checked.is_valid for checked in checks.values())

@@ -500,8 +500,12 @@ def _signed(name: str, digits: str) -> str:
 
 def job_ids_of_others(savepoints: Folder, ledger: Ledger) -> set[str]:
     """The job ids of all runs in the other ledgers of a savepoint folder."""
-    others = (folder for folder in savepoints.folder(LEDGER).folders() if folder != ledger._folder)
-    return {match[3] for folder in others for name in folder.files() if (match := _FILE.fullmatch(name))}
+    return job_ids_in(folder for folder in savepoints.folder(LEDGER).folders() if folder != ledger._folder)
+
+
+def job_ids_in(ledgers: Iterable[Folder]) -> set[str]:
+    """The job ids of all runs in the folders of some ledgers. The names of their files tell, also of damaged ones."""
+    return {match[3] for folder in ledgers for name in folder.files() if (match := _FILE.fullmatch(name))}
 
 
 def _has_functions(run: Run) -> bool:

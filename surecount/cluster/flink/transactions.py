@@ -10,7 +10,12 @@ from dataclasses import dataclass, field
 from types import MappingProxyType
 from typing import Literal
 
+from confluent_kafka import KafkaException
+
+from surecount.cluster.kafka import clients
 from surecount.cluster.kafka.partition import TopicPartition
+from surecount.cluster.kafka.refusals import check_allowed
+from surecount.cluster.kafka.rights import Right
 from surecount.cluster.kafka.security import for_java
 from surecount.errors import DeniedError, SurecountError
 from surecount.model.config import Kafka
@@ -26,6 +31,8 @@ _Committable = tuple[str, int, int]
 _TIMEOUT_S = 60
 _SEARCH_S = 30
 """The time to search a topic for one transaction."""
+_RETIRED_MS = 59_993
+"""No transactional id can be deleted, and its timeout is all that a producer can leave there. This one is a mark."""
 
 
 @dataclass(frozen=True)
@@ -49,6 +56,11 @@ class Transaction:
     def open(self) -> bool:
         """Whether a transaction is open. It then blocks readers of committed records."""
         return self.state not in ENDED
+
+    @property
+    def is_retired(self) -> bool:
+        """Whether :func:`retire` has ended it, and no job has used it since."""
+        return not self.open and self.timeout_ms == _RETIRED_MS
 
     def age_ms(self, now_ms: int) -> int:
         """How long the transaction has been open, in ms; 0 if none is open."""
@@ -77,6 +89,17 @@ def transactions(kafka: Kafka, environment: Mapping[str, str], prefixes: Collect
     SurecountError with Kafka's reason.
     """
     return list(ask(kafka, environment, prefixes).transactions)
+
+
+def retire(kafka: Kafka, transactional_id: str) -> None:
+    """Abort the open transaction of a job's id, fence its producer, and mark it as unused. Raises SurecountError."""
+    own = {"transactional.id": transactional_id, "transaction.timeout.ms": _RETIRED_MS}
+    failure = f"the transactions of {transactional_id} cannot be ended"
+    try:
+        clients.producer({**clients.properties(kafka), **own}).init_transactions(_TIMEOUT_S)
+    except KafkaException as error:
+        check_allowed(kafka, error.args[0], failure, [Right("transactional-id", transactional_id, ("Write",))])
+        raise SurecountError(f"{failure}: {clients.reason(error)}", "run the same command again") from error
 
 
 def ask(

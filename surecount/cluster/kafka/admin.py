@@ -50,6 +50,8 @@ _CONFIRMED_S = 1.0
 _FEW_TOPICS = 16
 # A broker waits 30 s for a controller that was cut off, before it passes a change to the next one.
 _CONTROLLER_S = 45.0
+# Kafka's clients ask for sessions of 45 s.
+_SESSION_S = 60.0
 _LEADER_MOVES = (
     KafkaError.NOT_LEADER_FOR_PARTITION,
     KafkaError.LEADER_NOT_AVAILABLE,
@@ -339,6 +341,29 @@ class Admin:
             if "retention" in cause.str() and topic.retention_ms >= 0:
                 error.hint += "\n  → or: set topics.retention to the longest time that the broker allows"
         return error
+
+    def delete(self, name: str) -> None:
+        """Delete a topic, unless somebody else has, and wait until a broker no longer lists it."""
+        error = _failure(self._call(lambda: self._client.delete_topics([name], request_timeout=_CONTROLLER_S))[name])
+        if error is not None and error.code() != KafkaError.UNKNOWN_TOPIC_OR_PART:
+            right = Right("topic", name, ("Delete",))
+            raise self._error(f"topic {name!r} can't be deleted", KafkaException(error), right)
+        wait_until(lambda: name not in self.metadata().topics, clients.TIMEOUT_S, f"the deletion of {name}")
+
+    def delete_group(self, name: str) -> None:
+        """Delete a consumer group, unless somebody else has. Waits for the sessions of killed members to end."""
+
+        def is_deleted() -> bool:
+            request = partial(self._client.delete_consumer_groups, [name], request_timeout=clients.TIMEOUT_S)
+            error = _failure(self._call(request)[name])
+            if error is None or error.code() == KafkaError.GROUP_ID_NOT_FOUND:
+                return True
+            if error.code() == KafkaError.NON_EMPTY_GROUP:
+                return False
+            right = Right("group", name, ("Delete",))
+            raise self._error(f"group {name!r} can't be deleted", KafkaException(error), right)
+
+        wait_until(is_deleted, _SESSION_S, f"the consumers of group {name!r} to end", poll_s=1)
 
     def alter(self, name: str, setting: str, value: str) -> str:
         """Change a setting of a topic, and wait until a broker reports it. Returns the value, which may be lower."""

@@ -17,8 +17,8 @@ from surecount.model.config import Job, Kafka, Pipeline
 from surecount.model.config.topic_patterns import fixed_beginning
 
 Kind = Literal["topic", "group", "transactional-id", "cluster"]
-Operation = Literal["Read", "Write", "Create", "Describe", "DescribeConfigs", "AlterConfigs"]
-Role = Literal["jobs", "producer", "operator", "reader", "explain"]
+Operation = Literal["Read", "Write", "Create", "Delete", "Describe", "DescribeConfigs", "AlterConfigs"]
+Role = Literal["jobs", "producer", "operator", "reader", "explain", "remover"]
 
 ROLES: dict[Role, str] = {
     "jobs": "the jobs on Flink",
@@ -27,6 +27,8 @@ ROLES: dict[Role, str] = {
     "reader": "`surecount view`, and your own readers of results, corrections and rejects",
     "explain": "`surecount explain`, and a view that explains its numbers; it shows raw records",
 }
+ALL_ROLES: dict[Role, str] = {**ROLES, "remover": "`surecount remove`, together with operator"}
+"""Nobody needs Delete from day to day, so the last one is granted only if it is named."""
 CLUSTER = "kafka-cluster"
 """Kafka's name for the cluster as a resource."""
 INTERNAL = ("__consumer_offsets", "__transaction_state")
@@ -102,8 +104,9 @@ def needed(pipeline: Pipeline, roles: Collection[Role] = tuple(ROLES), *, journa
     Without ``journal``, those are left out that matter only once a pipeline uses ``recount``, ``void`` or ``close``.
     """
     by_role = {"jobs": _jobs, "producer": _producer, "operator": _operator, "reader": _reader, "explain": _explain}
+    by_role["remover"] = _remover
     found: dict[tuple[Role, str, Kind, str, bool], Needed] = {}
-    chosen = [role for role in ROLES if role in roles]
+    chosen = [role for role in ALL_ROLES if role in roles]
     more = [_of_pattern, _of_journal] if journal else [_of_pattern]
     of_roles = (chain(by_role[role](pipeline), *(of(pipeline, role) for of in more)) for role in chosen)
     for one in chain.from_iterable(of_roles):
@@ -194,6 +197,36 @@ def _explain(pipeline: Pipeline) -> Iterator[Needed]:
         yield of(Right("topic", topic, ("Read", "DescribeConfigs")), "explain reads it")
     yield of(Right("group", pipeline.group_id(""), ("Describe",), prefixed=True), "explain reads the jobs' offsets")
     yield of(Right("group", AUDIT_GROUP, ("Describe",)), "explain's consumer uses it as group id")
+
+
+def _remover(pipeline: Pipeline) -> Iterator[Needed]:
+    of = partial(Needed, "remover")
+    # One by one, since a right for all that begin with the pipeline's name might cover raw topics.
+    for generation in map(pipeline.with_generation, range(1, pipeline.generation + 1)):
+        for topic in own_topics(generation):
+            yield of(pipeline.kafka, Right("topic", topic, ("Delete",)), "remove deletes it")
+        for job in (job for job in generation.jobs if job.is_relay):
+            yield of(job.source, Right("group", job.group_id, ("Delete",)), "remove deletes it")
+    for prefix in own_groups(pipeline):
+        yield of(pipeline.kafka, Right("group", prefix, ("Delete",), prefixed=True), "remove deletes them")
+    others = Right("group", "surecount.", ("Describe",), prefixed=True)
+    yield of(pipeline.kafka, others, "remove keeps the topics that other pipelines read")
+    ids = Right("transactional-id", pipeline.group_id(""), ("Write",), prefixed=True)
+    yield of(pipeline.kafka, ids, "remove ends the transactions of the jobs")
+
+
+def own_topics(pipeline: Pipeline) -> list[str]:
+    """All topics that a generation's jobs, its view and its commands write, except the raw topics."""
+    on_demand = [*pipeline.own_journal_topics.values(), pipeline.sent_files_topic]
+    raw = {topic for _, topics in raw_topics(pipeline) for topic in topics}
+    return [
+        topic for topic in (*_output_topics(pipeline), *pipeline.published.values(), *on_demand) if topic not in raw
+    ]
+
+
+def own_groups(pipeline: Pipeline) -> tuple[str, ...]:
+    """How the consumer groups of a pipeline's jobs, commands and views begin, in all generations."""
+    return pipeline.group_id(""), f"{pipeline.name}.view.", pipeline.publishing_id
 
 
 def _of_journal(pipeline: Pipeline, role: Role) -> Iterator[Needed]:

@@ -29,6 +29,10 @@ _OPEN_MEMBERS = ("open", "open_starts")
 _MOVES_VERSION = 6
 """The version of a recount with ``moves``, of a replay, and of an entry with ``settled_rejects``."""
 _MOVES_MEMBERS = ("moves", "consent", "settled_rejects", "ends")
+_END_VERSION = 7
+"""The version of the record that ends the books of a removed pipeline. It is no entry: the next one has number 1."""
+END_KEY = b"end"
+"""The key of that record, and of the one that is written with it to the topic of periods."""
 TAKES_OUT, REVIVES = "takes_out", "revives"
 """The codes with which somebody accepts the moves of a recount."""
 _DIGEST_BITS = 256
@@ -435,7 +439,12 @@ def _format_of(entry: Entry) -> tuple[int, set[str]]:
     return VERSION, {"generation", "fingerprints", *later}
 
 
+def encode_end(at: int, by: str) -> bytes:
+    """The value of the record that ends the books. Earlier releases refuse it by its version."""
+    return orjson.dumps({"version": _END_VERSION, "kind": "end", "at": at, "by": by})
+
+
 def decode(value: bytes, what: str) -> Entry:
     """Read an entry. Raises ValueError, and NewerFormatError that names it as ``what``."""
-    version_of(orjson.loads(value), _MOVES_VERSION, what)
+    version_of(orjson.loads(value), _END_VERSION, what)
     return _adapter().validate_json(value)

@@ -38,11 +38,14 @@ class Journal:
 
     They are seen from a generation, by default the current one. Closed periods hold for all later generations, and
     void ids until one ends them. Offsets and adjustments mean something only in their own.
+
+    ``ended`` has the entries of each removed pipeline of this name whose books have ended. They decide no number.
     """
 
     entries: tuple[Entry, ...] = ()
     is_hidden: bool = False
     seen_from: int | None = field(default=None, compare=False)
+    ended: tuple[tuple[Entry, ...], ...] = field(default=(), compare=False)
 
     @cached_property
     def current(self) -> int:
@@ -114,6 +117,14 @@ class Journal:
     def periods(self) -> dict[str, Close]:
         """The closed periods, by name."""
         return {entry.name: entry for entry in self.entries if isinstance(entry, Close)}
+
+    @cached_property
+    def statements(self) -> dict[str, Close]:
+        """Like :attr:`periods`, after those of ended books. These have the number of their books, as in ``march@1``."""
+        statements = {}
+        for number, entries in enumerate(self.ended, 1):
+            statements |= {f"{name}@{number}": close for name, close in Journal(entries).periods.items()}
+        return statements | self.periods
 
     @cached_property
     def stored(self) -> dict[str, Stored]:

@@ -12,7 +12,7 @@ from surecount.cluster.kafka.admin import Admin
 from surecount.cluster.kafka.reader import TopicReader, where  # noqa: TID251  # the journal is below history
 from surecount.cluster.kafka.topics import existing
 from surecount.errors import DeniedError, SurecountError
-from surecount.history.journal.entries import Entry, decode
+from surecount.history.journal.entries import END_KEY, Entry, decode
 from surecount.history.journal.log import Journal
 from surecount.model.config import Pipeline
 
@@ -33,7 +33,7 @@ def read_journal(pipeline: Pipeline, *, if_allowed: bool = False, since: int | N
     offset to be decided.
     """
     try:
-        return Journal(_entries(pipeline, since or 0), seen_from=pipeline.generation)
+        return _journal(pipeline, since or 0).of_generation(pipeline.generation)
     except DeniedError:
         if if_allowed:
             return Journal(is_hidden=True, seen_from=pipeline.generation)
@@ -59,10 +59,10 @@ def _offset(admin: Admin, topic: str, spec: OffsetSpec, *, committed: bool = Fal
     return admin.offsets([ClientPartition(topic, 0)], spec, committed=committed)[topic, 0]
 
 
-def _entries(pipeline: Pipeline, since: int) -> tuple[Entry, ...]:
+def _journal(pipeline: Pipeline, since: int) -> Journal:
     admin, topic = Admin(pipeline.kafka), pipeline.journal_topics.journal
     if "journal" not in pipeline.own_journal_topics or topic not in admin.topics([topic]):
-        return ()
+        return Journal()
 
     def stable() -> list[int]:
         end = _offset(admin, topic, OffsetSpec.latest(), committed=True)  # type: ignore[no-untyped-call]
@@ -80,24 +80,29 @@ def _entries(pipeline: Pipeline, since: int) -> tuple[Entry, ...]:
     if thing is None or thing.value[0] != bounds:
         thing = kept.Thing(key, (bounds, _read(admin, topic, begin, end)), clock.monotonic())
     shelf.put(thing)
-    entries: tuple[Entry, ...] = thing.value[1]
-    return entries
+    journal: Journal = thing.value[1]
+    return journal
 
 
-def _read(admin: Admin, topic: str, begin: int, end: int) -> tuple[Entry, ...]:
+def _read(admin: Admin, topic: str, begin: int, end: int) -> Journal:
     entries: list[Entry] = []
+    ended: list[tuple[Entry, ...]] = []
     with TopicReader(admin.current(), {(topic, 0): (begin, end)}, spread_ms=0, timeout_s=_TIMEOUT_S) as reader:
         while not reader.done:
             for message in (message for run in reader.poll() for message in run.messages):
+                if message.key() == END_KEY:
+                    ended.append(tuple(entries))
+                    entries.clear()
+                    continue
                 try:
                     entries.append(decode(message.value() or b"", f"the record {where(message)}"))
                 except ValueError:
                     raise DamagedError(f"the record {where(message)} is no entry of the journal") from None
                 if (number := entries[-1].number) != len(entries):
                     raise DamagedError(f"the record {where(message)} is entry {number}, but {len(entries)} is due")
-    if begin and not entries:
+    if begin and not (entries or ended):
         raise DamagedError(f"Kafka has deleted the records of {topic}")
-    return tuple(entries)
+    return Journal(tuple(entries), ended=tuple(ended))
 
 
 class DamagedError(SurecountError):

@@ -3,7 +3,8 @@
 The parts of a statement do not tell: a killed command leaves them, too. So each record of that topic says in a header
 how many entries the journal had when it was written, and a *receipt* follows each entry that names parts.
 
-The topic is mirrored with the raw topics. So it also takes a *note* of each raw record that Kafka is seen to have lost.
+The topic is mirrored with the raw topics. So it also takes a *note* of each raw record that Kafka is seen to have lost,
+of the first run, and of the pipeline's removal. Notes end with the books that they belong to.
 """
 
 from __future__ import annotations
@@ -21,12 +22,14 @@ from surecount.cluster.kafka.reader import TopicReader, where  # noqa: TID251  #
 from surecount.cluster.kafka.refusals import check_allowed
 from surecount.cluster.kafka.rights import Right
 from surecount.errors import SurecountError
+from surecount.history.journal.entries import END_KEY
 from surecount.history.journal.log import Journal
+from surecount.history.journal.reading import DamagedError, read_journal
 from surecount.history.journal.topics import ensure
 from surecount.model.config import Pipeline
 
 HEADER = "surecount.entries"
-_KEY, _LOST_KEY, _START_KEY = b"receipt", b"lost", b"start"
+_KEY, _LOST_KEY, _START_KEY, _REMOVED_KEY = b"receipt", b"lost", b"start", b"removed"
 _TIMEOUT_S = 30
 
 
@@ -59,9 +62,28 @@ def note_start(pipeline: Pipeline, note: bytes) -> None:
     _note(pipeline, _START_KEY, note)
 
 
+def note_removal(pipeline: Pipeline, note: bytes) -> None:
+    """Write the note of a removal. Raises SurecountError."""
+    _note(pipeline, _REMOVED_KEY, note)
+
+
+def end_notes(pipeline: Pipeline) -> None:
+    """Let no note so far hold for the next pipeline, if the journal has no entries. Raises SurecountError."""
+    last = _last_record(pipeline)
+    if last is not None and last.key() != END_KEY:
+        _produce(pipeline, END_KEY, b"", 0)
+
+
+def noted_removals(pipeline: Pipeline) -> list[bytes]:
+    """The notes of removals, the oldest first. This reads the whole topic. Raises SurecountError."""
+    return _notes(pipeline, _REMOVED_KEY)
+
+
 def noted_start(pipeline: Pipeline) -> bytes | None:
     """The note of the first run, which comes before all else in the topic. Raises SurecountError."""
     low, end = _bounds(pipeline)
+    if low < end and _has_ended_books(pipeline):
+        return next(iter(_notes(pipeline, _START_KEY)), None)
     for message in _messages(pipeline, low, min(end, low + 1)):
         if message.key() == _START_KEY:
             return message.value()
@@ -76,8 +98,24 @@ def _note(pipeline: Pipeline, key: bytes, note: bytes) -> None:
 
 def noted_losses(pipeline: Pipeline) -> list[bytes]:
     """All notes. This reads the whole topic. Raises SurecountError."""
-    messages = _messages(pipeline, *_bounds(pipeline))
-    return [message.value() or b"" for message in messages if message.key() == _LOST_KEY]
+    return _notes(pipeline, _LOST_KEY)
+
+
+def _notes(pipeline: Pipeline, key: bytes) -> list[bytes]:
+    notes: list[bytes] = []
+    for message in _messages(pipeline, *_bounds(pipeline)):
+        if message.key() == END_KEY:
+            notes.clear()
+        elif message.key() == key:
+            notes.append(message.value() or b"")
+    return notes
+
+
+def _has_ended_books(pipeline: Pipeline) -> bool:
+    try:
+        return bool(read_journal(pipeline, if_allowed=True).ended)
+    except DamagedError:  # those who need the journal say so
+        return False
 
 
 def _produce(pipeline: Pipeline, key: bytes, value: bytes, entries: int) -> None:

@@ -19,7 +19,7 @@ from surecount.cluster.kafka import clients
 from surecount.cluster.kafka.transactional_producer import FENCED, Offsets, Record, TransactionalProducer
 from surecount.errors import SurecountError
 from surecount.history.journal import receipts, topics
-from surecount.history.journal.entries import Close, Entry, Rebuild, Recount, Void, encode
+from surecount.history.journal.entries import END_KEY, Close, Entry, Rebuild, Recount, Void, encode, encode_end
 from surecount.history.journal.log import Journal
 from surecount.history.journal.reading import end_of_journal, read_journal
 from surecount.model.config import Pipeline
@@ -130,6 +130,26 @@ def take_over(pipeline: Pipeline) -> None:
 def restore(pipeline: Pipeline, seen: Journal, entries: Sequence[Entry]) -> None:
     """Commit the entries of a backup after those that were ``seen``. Raises as :func:`append` does."""
     _append(pipeline, seen, entries, (), lambda: None, lambda: None)
+
+
+def end_books(pipeline: Pipeline, seen: Journal) -> None:
+    """Let no entry and no note so far hold any longer, if the journal is as it was ``seen``. Raises SurecountError."""
+    names, head = pipeline.journal_topics, seen.next_head()
+    records = [
+        Record(names.periods, b"", END_KEY, partition=0, headers=receipts.headers(0)),
+        Record(names.journal, encode_end(head["at"], head["by"]), END_KEY, partition=0),
+    ]
+    transaction = Transaction(pipeline)
+    try:
+        transaction.producer.connect()
+        present = read_journal(pipeline, since=end_of_journal(pipeline))
+        if (present.entries, present.ended) != (seen.entries, seen.ended):
+            raise OvertakenError("another command has written to the journal meanwhile")
+        transaction.commit(records, [])
+    except KafkaException as error:
+        problem = f"the books of the removed pipeline may not have ended: {clients.reason(error)}"
+        raise SurecountError(problem, _AGAIN, exit_code=1) from error
+    read_journal(pipeline, since=end_of_journal(pipeline))  # the first start has to see it
 
 
 def retried[T](attempt: Callable[[], T], on_note: Callable[[str], object]) -> T:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import shutil
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
@@ -29,16 +29,20 @@ class NoPeriodError(SurecountError):
 
 def period_in(journal: Journal, pipeline: str, name: str) -> Close:
     """The entry of a period. Raises NoPeriodError."""
-    if name not in journal.periods:
-        known = ", ".join([*journal.periods][-12:])
+    return _named(journal.periods, pipeline, name)
+
+
+def _named(periods: Mapping[str, Close], pipeline: str, name: str) -> Close:
+    if name not in periods:
+        known = ", ".join([*periods][-12:])
         hint = f"choose one of {known}" if known else "`surecount close` closes one"
         raise NoPeriodError(f"{name!r} is no closed period of {pipeline}", hint)
-    return journal.periods[name]
+    return periods[name]
 
 
 def period(pipeline: Pipeline, name: str) -> Close:
-    """Read the entry of a period from the journal. Raises NoPeriodError."""
-    return period_in(read_journal(pipeline), pipeline.name, name)
+    """Read the entry of a period from the journal, also one of ended books. Raises NoPeriodError."""
+    return _named(read_journal(pipeline).statements, pipeline.name, name)
 
 
 def chosen_aggregate(close: Close, aggregate: str | None) -> str:
@@ -104,7 +108,9 @@ def verify_file(path: Path, *, pipeline: Pipeline | None = None, digest: str | N
     if digest is not None and checked.digest != digest:
         problems.append(f"its digest is {checked.digest}, not {digest}")
     if pipeline is not None and checked.head is not None:
-        name, close = checked.head["name"], read_journal(pipeline).periods.get(checked.head["name"])
+        name, journal = checked.head["name"], read_journal(pipeline)
+        same = (close for close in journal.statements.values() if close.digest == checked.digest)
+        close = next(same, journal.periods.get(name))
         if checked.head["pipeline"] != pipeline.name:
             problems.append(f"it is a statement of pipeline {checked.head['pipeline']!r}, not of {pipeline.name}")
         elif close is None:

@@ -101,9 +101,12 @@ class JobPlanner:
         )
 
 
-def next_generation(pipeline: Pipeline, file: Path, flink: Flink, journal: Journal) -> Pipeline:
-    """The generation to rebuild: one that an earlier attempt has begun by the same rules, or else an unused one."""
-    candidate = pipeline.with_generation(journal.current + 1)
+def next_generation(pipeline: Pipeline, file: Path, flink: Flink, journal: Journal, after: int = 1) -> Pipeline:
+    """The generation to rebuild: one that an earlier attempt has begun by the same rules, or else an unused one.
+
+    Those up to ``after`` are not taken.
+    """
+    candidate = pipeline.with_generation(max(journal.current, after) + 1)
     while not has_same_rules(candidate, file, flink, journal.of_generation(candidate.generation)):
         candidate = pipeline.with_generation(candidate.generation + 1)
     return candidate

@@ -9,6 +9,7 @@ from typing import Any
 from surecount.engine.fields.times import to_rfc3339
 from surecount.feed.rejects.replay import Summary
 from surecount.history.journal.entries import Span
+from surecount.history.journal.log import Journal
 from surecount.model.spec import MAX_EVENT_TIME_MS
 from surecount.operate.amend.recount import Recounted
 from surecount.operate.deploy.accepted_rejects import AcceptedRejects
@@ -27,6 +28,7 @@ class DeployPlan:
     - ``rejects``: the open ones that the new rules accept.
     - ``left``: unbilled windows that other rules have counted, and that stay so because of a ``--from``.
     - ``before_all_ms``: a restatement that begins by this time has all windows.
+    - ``ends_books``: the journal of a removed pipeline of this name, if none of its entries is to hold for this one.
     """
 
     generation: int
@@ -37,6 +39,7 @@ class DeployPlan:
     restatements: Sequence[Restatement] = ()
     left: Sequence[Span] = ()
     before_all_ms: int = 0
+    ends_books: Journal | None = None
 
     @property
     def job_steps(self) -> list[JobStep]:
@@ -47,6 +50,7 @@ class DeployPlan:
     def steps(self) -> list[str]:
         """The names of the operations, in their order. There are none if all follows the file."""
         needed = {
+            "end_books": self.ends_books is not None,
             "rebuild": self.rebuild,
             "stop": self.old_jobs,
             **{step.action.value: True for step in self.job_steps},

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -10,6 +11,7 @@ from surecount.cluster.flink.accepted import FAILS_TRIAL
 from surecount.cluster.flink.code import check_decode, users_code
 from surecount.cluster.flink.launchers import is_application
 from surecount.cluster.flink.rest import Flink
+from surecount.cluster.flink.run_ledger import TakenError
 from surecount.cluster.kafka import topic_plan
 from surecount.errors import SurecountError
 from surecount.feed.rejects.replay import replay
@@ -17,11 +19,14 @@ from surecount.feed.send import topic_plan as send_plan
 from surecount.history.cuts.aligned_cut import take_cut
 from surecount.history.defaults import with_ids_of_job
 from surecount.history.evidence.rules import WINDOW
+from surecount.history.generations import runs_of
+from surecount.history.journal import removals
 from surecount.history.journal import topic_plan as journal_plan
 from surecount.history.journal.entries import TAKES_OUT
 from surecount.history.journal.generations import check_not_outdated
 from surecount.history.journal.log import Journal
 from surecount.history.journal.reading import read_decided, read_journal
+from surecount.history.journal.writing import end_books
 from surecount.history.ledger import history
 from surecount.history.periods.bounds import parse_time, shown, zone_of
 from surecount.history.retired import with_retired
@@ -115,7 +120,44 @@ class _Deploy:
 
     def run(self) -> Deployed:
         with self.observer.working("planning"):
-            plan = self._plan()
+            journal, runs = self._journal(), self._numbers_of_runs()
+            # The run ledger is asked first: to find a removal, the whole topic of periods is read.
+            has_run = not journal.entries or runs_of(self.pipeline.name, journal.current, self.flink)
+            removal = None if has_run else removals.of_generation(self.pipeline, journal, journal.current)
+            if removal is None:
+                deploying, plan = self, self._plan(journal)
+            elif removal.is_continued_by(self.pipeline):
+                deploying, plan = self, self._continuing_plan(journal, removal)
+            else:
+                deploying = self._as_first_generation()
+                plan = DeployPlan(1, deploying._planner().steps(), ends_books=journal)
+        return deploying._carry_out(plan, runs)
+
+    def _continuing_plan(self, journal: Journal, removal: removals.Removal) -> DeployPlan:
+        """Only a rebuild keeps out what is void, and compares itself with the statements."""
+        reasons = [
+            "a removed pipeline of this name has counted these raw records, so its voids, dismissals and closed "
+            "periods still hold"
+        ]
+        if self.pipeline.generation > removal.generation:
+            return DeployPlan(self.pipeline.generation, rebuild=reasons)
+        return self._rebuild_plan((), reasons, journal, after=removal.generation)
+
+    def _as_first_generation(self) -> _Deploy:
+        if self.pipeline.generation > 1 and self.pipeline.is_stated("generation"):
+            problem = f"{self.file.name} has generation {self.pipeline.generation}, but new books begin with the first"
+            raise SurecountError(problem, "remove the line `generation`; then run the same command again", exit_code=1)
+        return replace(self, pipeline=self.pipeline.with_generation(1))
+
+    def _numbers_of_runs(self) -> Counter[str]:
+        """How many runs each job has had so far, by its short name."""
+        jobs = [job.short_name for job in self.pipeline.jobs]
+        return Counter(
+            {job: len(runs_of(self.pipeline.name, self.pipeline.generation, self.flink, job)) for job in jobs}
+        )
+
+    def _carry_out(self, plan: DeployPlan, runs: Counter[str]) -> Deployed:
+        """``runs`` are the numbers of runs that the plan has seen."""
         self.observer.planned(plan)
         done = Deployed(plan, self.options.dry_run)
         if plan.rebuild:
@@ -129,7 +171,14 @@ class _Deploy:
             return done
         if plan.steps:
             self.observer.confirm()
+            if self._numbers_of_runs() - runs:  # a rehearsal takes minutes, and a person may take hours
+                raise TakenError(
+                    f"another command has started a job of {self.pipeline.name} since this plan; nothing was changed",
+                    "run the same command again",
+                )
         # 2. The jobs.
+        if plan.ends_books is not None:
+            end_books(self.pipeline, plan.ends_books)
         if plan.old_jobs:
             self._generation_jobs().stop_earlier()
         self._run_jobs(plan.job_steps, done)
@@ -139,14 +188,16 @@ class _Deploy:
         if numbers.since_ms is not None and (numbers.left_by_from() or self._lifts_earlier_from(numbers)):
             ledger.restate_from(numbers.since_ms)
         if plan.steps:
-            self._follow_with_numbers(numbers, done)
+            # A further run is another deploy's, or a killed one's. The rehearsal has not seen what that has counted.
+            is_rehearsed = bool(plan.restatements) and (self._numbers_of_runs() - runs).total() <= len(plan.job_steps)
+            self._follow_with_numbers(numbers, done, is_rehearsed=is_rehearsed)
             numbers = self._numbers(self._journal())
         if numbers.has_undecided and not numbers.restatements():
             ledger.end_deploy()
         return done
 
-    def _plan(self) -> DeployPlan:
-        pipeline, journal = self.pipeline, self._journal()
+    def _plan(self, journal: Journal) -> DeployPlan:
+        pipeline = self.pipeline
         if pipeline.generation > journal.current:
             return DeployPlan(pipeline.generation, rebuild=[f"the file has generation {pipeline.generation}"])
         planner = self._planner()
@@ -180,8 +231,10 @@ class _Deploy:
             return False
         return bool(replay(numbers.pipeline, [*rejects.reasons], dry_run=True, history=numbers.history).withheld)
 
-    def _rebuild_plan(self, jobs: Sequence[JobStep], reasons: Sequence[str], journal: Journal) -> DeployPlan:
-        generation = next_generation(self.pipeline, self.file, self.flink, journal).generation
+    def _rebuild_plan(
+        self, jobs: Sequence[JobStep], reasons: Sequence[str], journal: Journal, after: int = 1
+    ) -> DeployPlan:
+        generation = next_generation(self.pipeline, self.file, self.flink, journal, after).generation
         has_launcher = is_application(self.flink.settings())
         if self.pipeline.is_stated("generation") or has_launcher:
             hint = f"write `generation = {generation}` below `name` in {self.file.name}"
@@ -277,6 +330,8 @@ class _Deploy:
             topic_plan.apply(self.pipeline, _SOURCE_PARTITIONS, self.observer.note)
             journal_plan.apply(self.pipeline, self.observer.note)
             send_plan.apply(self.pipeline, self.observer.note)
+            if self._numbers_of_runs().total():  # a submit would take its outputs for those of lost state
+                raise TakenError(f"another command has submitted {self.pipeline.name} meanwhile")
             parallelism, accepted = self.options.parallelism or 1, switching.codes_of_start(self.options.accept)
             submitted = self._control(on_step).submit(self.pipeline.jobs, parallelism=parallelism, accepted=accepted)
         for job in submitted:
@@ -298,7 +353,7 @@ class _Deploy:
         done.started[name] = job_id
         self.observer.started(name, job_id)
 
-    def _follow_with_numbers(self, numbers: Numbers, done: Deployed) -> None:
+    def _follow_with_numbers(self, numbers: Numbers, done: Deployed, *, is_rehearsed: bool) -> None:
         """Plan again, since the old rules have counted and rejected more records until their savepoint."""
         rejects = accepted_rejects(numbers.pipeline, numbers.history, numbers.journal, is_changing=False)
         if rejects.reasons:
@@ -306,7 +361,7 @@ class _Deploy:
                 done.replayed = replay(numbers.pipeline, [*rejects.reasons], history=numbers.history)
             self.observer.replayed(done.replayed)
         due = numbers.restatements(with_rejects=any(REJECTS in parts for _, parts in done.plan.restatements))
-        if due and not done.plan.restatements:  # a start has repeated the run of a killed command, with its own file
+        if due and not is_rehearsed:
             done.rehearsals = self._restating().rehearse(due)
         done.recounts = self._restating().restate(due)
         if done.replayed is not None and not due:  # a recount has waited already

@@ -21,7 +21,7 @@ from surecount.operate.keeper.lease import SILENCE_S, Lease
 from surecount.operate.keeper.own_flink import OwnFlink
 from surecount.operate.keeper.schedule import Schedule
 
-_LEASES = "surecount-serve"
+LEASES = "surecount-serve"
 _LOOK_S = 1.0
 _STOP_S = 20.0
 _INTERRUPT_S = 2.0
@@ -45,7 +45,7 @@ class Keeper:
     ) -> None:
         self._name, self._storage, self._commands, self._tell = name, storage, commands, tell
         self._flink = OwnFlink(directory, storage)
-        self._lease = Lease(storage.folder.folder(_LEASES).folder(name))
+        self._lease = Lease(storage.folder.folder(LEASES).folder(name))
         self._schedule = Schedule()
         self._has_tried_stop = False
 

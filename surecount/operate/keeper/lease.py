@@ -49,6 +49,11 @@ class Lease:
                 on_wait(_holder(content))
             clock.sleep(_LOOK_S)
 
+    def sign(self) -> bytes | None:
+        """What its holder has last written, which changes every few seconds while that lives. None if it is free."""
+        content = self._read(self._newest())
+        return None if content == _RELEASED else content
+
     def renew(self) -> None:
         """Show that this process lives, or set :attr:`is_lost`."""
         if self._newest() > self._name:

@@ -56,7 +56,7 @@ def unknown_to_ledger(
 ) -> Iterator[Refusal]:
     """Refuse a first start if the job's group has committed offsets, or Kafka knows transactional ids of the job."""
     prefix, group = job.transactional_id_prefix(), job.group_id
-    ids = sorted(found.id for found in transactions if found.id.startswith(prefix))
+    ids = sorted(found.id for found in transactions if found.id.startswith(prefix) and not found.is_retired)
     offsets = [f"offset {offset} of {topic} partition {p}" for (topic, p), offset in sorted(committed.items())]
     known = []
     if offsets:

@@ -36,7 +36,7 @@ def find(life: Life, flink: Flink, job: Job, keep: int) -> list[Removable]:
     """Find the removable folders of a job's snapshots. For ``keep`` and errors see :func:`removable`."""
     alive = {one.id for one in flink.jobs() if one.state in RUNNING_STATES}
     folders = Folders.of(flink)
-    origins = _origins(flink, folders, alive)
+    origins = restored_by(flink, folders, alive)
     listed = life.snapshots(job)
     runs = folders.begun(listed.runs)
     if runs and flink.remembered(runs[-1].job_id) is None and not _was_stopped(runs[-1], listed.newest):
@@ -49,7 +49,7 @@ def _was_stopped(run: Run, newest: Snapshot | None) -> bool:
     return bool(run.stopped_with or (newest and is_own and newest.is_final))
 
 
-def _origins(flink: Flink, folders: Folders, alive: Collection[str]) -> list[str]:
+def restored_by(flink: Flink, folders: Folders, alive: Collection[str]) -> list[str]:
     """The snapshots that running jobs have restored, unless they have completed a checkpoint since.
 
     Such a job need not be in any run ledger.
@@ -98,10 +98,10 @@ def removable(
         *_savepoints(listed, folders, kept, alive, others),
         *_checkpoints(listed.runs, folders, kept, alive),
     ]
-    return sorted(_unused(old, folders, kept), key=lambda one: (one.run, one.folder.uri))
+    return sorted(unused(old, folders, kept), key=lambda one: (one.run, one.folder.uri))
 
 
-def _unused(old: Sequence[Removable], folders: Folders, kept: Collection[str]) -> list[Removable]:
+def unused(old: Sequence[Removable], folders: Folders, kept: Collection[str]) -> list[Removable]:
     """The ``old`` folders without a file that a snapshot needs: a ``kept`` one, or any checkpoint that stays."""
     if not old:
         return []

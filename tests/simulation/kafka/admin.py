@@ -90,6 +90,17 @@ class SimulatedAdmin(SimulatedClient):
 
         return self._answers(topics, delete)
 
+    def delete_consumer_groups(self, names: list[str], request_timeout: float | None = None) -> Futures:
+        def delete(name: str) -> None:
+            group = self._broker.groups[name]
+            if group.members:
+                raise failure(KafkaError.NON_EMPTY_GROUP)
+            if not group.offsets:
+                raise failure(KafkaError.GROUP_ID_NOT_FOUND)
+            self._change(f"delete group {name}", group.offsets.clear, request_timeout)
+
+        return self._answers(names, delete)
+
     def delete_records(self, partitions: list[TopicPartition], request_timeout: float | None = None) -> Futures:
         def delete(until: TopicPartition) -> DeletedRecords:
             log = self._log(until)

@@ -34,6 +34,7 @@ from surecount.history.evidence.input.memories import (
     recovered_ms,
 )
 from surecount.history.evidence.input.remembered import TOPIC_MADE_ANEW
+from surecount.history.journal import removals
 from surecount.history.journal.log import Journal
 from surecount.history.stores import Folder
 from surecount.history.versions import NO_PAST, History
@@ -77,6 +78,14 @@ class Witnesses:
         pipeline = self.pipeline
         self.compacted(pipeline)  # notes the setting, also if the start is refused for it
         own = self.journal.of_generation(pipeline.generation).own
+        if not self.history and removals.of_generation(pipeline, self.journal, pipeline.generation):
+            raise SurecountError(
+                f"{pipeline.journal_topics.journal} is that of a removed pipeline, whose voids and closed periods "
+                "this job would not know",
+                "`surecount deploy PIPELINE` continues its books, or begins new ones for other raw records; "
+                "`surecount remove PIPELINE --all` deletes them",
+                exit_code=1,
+            )
         if own and not self.history:
             problem = (
                 f"{pipeline.journal_topics.journal} has {own[-1].id}, but the run ledger has no run of the pipeline: "

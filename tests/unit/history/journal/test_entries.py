@@ -42,7 +42,7 @@ def test_an_entry_of_version_1_is_read_and_written():
 
 
 def test_a_newer_entry_is_refused_as_such():
-    with pytest.raises(NewerFormatError, match="its format is 6"):
+    with pytest.raises(NewerFormatError, match="its format is 7"):
         decode(VOID.replace(b'"version":1', b'"version":6'), "it")
 
 
