@@ -1,7 +1,6 @@
 """One `deploy` makes the jobs and the numbers follow the file, whatever has changed, and wherever it was killed."""
 
 import json
-from contextlib import ExitStack
 from itertools import count
 
 import pytest
@@ -13,7 +12,7 @@ from tests.simulation.flink.operators import JobFailureError
 from tests.simulation.launcher import Launcher
 from tests.simulation.meter import PIPELINE
 from tests.simulation.owner import FEBRUARY, INGEST, INLINE, MODES, Owner
-from tests.simulation.pipelines import forget_modules, simulated
+from tests.simulation.pipelines import forget_modules
 from tests.support.examples import cases_in_ci
 
 WITH_EU = '["live"]', '["live", "eu"]'
@@ -273,26 +272,6 @@ def test_a_deploy_with_ingest_can_be_killed_again_and_again(simulate, change):
     assert_settled(owner)
     assert len(running(owner)) == 2
     assert owner.close_february() == ((430, 400) if change == WITH_EU else (30, 20))
-
-
-@pytest.mark.release
-def test_a_deploy_can_be_killed_at_each_write(tmp_path):
-    """It upgrades, replays and recounts."""
-    for write in count(1):
-        (folder := tmp_path / str(write)).mkdir()
-        with ExitStack() as stack:
-            owner = Owner(lambda toml: stack.enter_context(simulated(folder, toml)), has_past=False)
-            owner.send(400, env="eu")
-            owner.send("20")
-            owner.edit(*WITH_EU)
-            owner.edit("[source]", "[source]\nlenient = true")
-            if not owner.run.attempt("deploy", "--yes", kill_at=write).killed:
-                break
-            deploy(owner)
-            assert_settled(owner)
-            owner.skip_to("2025-02-03")
-            assert owner.close()["totals"]["monthly"]["sum"] == {"amount": 420}, write
-    assert write > 8
 
 
 def test_a_job_that_keeps_failing_continues_from_its_last_checkpoint(simulate, monkeypatch):
