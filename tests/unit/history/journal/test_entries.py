@@ -42,8 +42,8 @@ def test_an_entry_of_version_1_is_read_and_written():
 
 
 def test_a_newer_entry_is_refused_as_such():
-    with pytest.raises(NewerFormatError, match="its format is 7"):
-        decode(VOID.replace(b'"version":1', b'"version":6'), "it")
+    with pytest.raises(NewerFormatError, match="its format is 8"):
+        decode(VOID.replace(b'"version":1', b'"version":8'), "it")
 
 
 @pytest.mark.parametrize("value", [b"", b"[]", b"{}", VOID[:-1], VOID.replace(b'"void"', b'"other"')])
