@@ -13,6 +13,7 @@ from surecount.answers.view.stores import Filling, members
 from surecount.cluster.flink.storage import Folder
 from surecount.cluster.kafka import consumer_groups
 from surecount.cluster.kafka.rights import needed
+from surecount.history.evidence.input import cut_start
 from surecount.operate.keeper.lease import Lease
 from tests.behaviour.test_moves import LENIENT, deploy, january, team
 from tests.simulation import commands
@@ -42,7 +43,8 @@ def groups(owner):
 
 def files(owner):
     stack = owner.run.stack
-    folders = (stack.savepoints_dir, stack.checkpoints_dir, stack.directory / "audit")
+    notes_in_folder = stack.directory / "surecount-served"
+    folders = (stack.savepoints_dir, stack.checkpoints_dir, stack.directory / "audit", notes_in_folder)
     return {path for folder in folders for path in folder.rglob("*") if path.is_file()} | {
         *owner.world.folder.glob("*.db*")
     }
@@ -185,6 +187,20 @@ def test_what_the_first_run_lacked_is_noted_again_for_the_next_pipeline(simulate
     owner.skip_to("2025-02-03")
     assert "before the first run" in owner.refusal("close", *JANUARY, "--name", "jan")
     assert b"start" in [record.key() for record in owner.world.kafka.records("shop.periods")]
+
+
+def test_a_pipeline_without_entries_leaves_no_note_beside_ended_books(simulate):
+    owner = team(simulate)
+    owner.void(owner.send(9_000))
+    remove(owner)
+    move_to_new_topic(owner)
+    for offset in (1, 3):
+        owner.send(offset)
+        owner.send(offset + 1)
+        owner.run.delete_before("shop.new", offset)
+        deploy(owner)
+        assert cut_start.noted(owner.run.pipeline).where.startswith(f"offset {offset} ")
+        remove(owner)
 
 
 def test_other_pipelines_keep_all_that_they_use(simulate):

@@ -38,6 +38,16 @@ def notes_in(directory: Path, environment: Mapping[str, str] = os.environ) -> Fo
     return Folder(environment.get(NOTES_VARIABLE) or directory.resolve().as_uri()).folder(_FOLDER)
 
 
+def notes_on(pipeline: str, notes: Folder) -> list[str]:
+    """The names of the notes on the pipeline with this name. Raises SurecountError."""
+    names = []
+    for name in notes.files():
+        with suppress(ValueError, KeyError, TypeError):  # no service uses such a note
+            if json.loads(notes.read(name))["config"]["name"] == pipeline:
+                names.append(name)
+    return names
+
+
 class _Known(NamedTuple):
     """What a service has followed. Unless it ``is_of_run``, the rules are a file's."""
 

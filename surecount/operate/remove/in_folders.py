@@ -14,7 +14,8 @@ from surecount.history.stores import SUBTOTALS, store_of
 from surecount.model.config import Pipeline
 from surecount.operate.keeper.keeper import LEASES
 from surecount.operate.lifecycle import prune
-from surecount.operate.remove.plan import KeptItem
+from surecount.operate.lifecycle.what_runs import NOTES_VARIABLE, notes_in, notes_on
+from surecount.operate.remove.plan import KeptItem, ServiceNote
 from surecount.operate.remove.traces import Traces
 
 
@@ -62,11 +63,23 @@ def other_folders(traces: Traces) -> list[Folder]:
 
 
 def leases(traces: Traces) -> list[Folder]:
-    """That of ``serve --with-job``, if the savepoints are in the layout of its ``--data``."""
+    """That of ``serve --with-job``."""
+    return [data.folder(LEASES).folder(traces.pipeline.name) for data in _data(traces)]
+
+
+def service_notes(traces: Traces, directory: Path) -> list[ServiceNote]:
+    """With these, a service of the next pipeline would begin with this one's rules. Raises SurecountError."""
+    folders = [notes_in(directory), *(notes_in(directory, {NOTES_VARIABLE: data.uri}) for data in _data(traces))]
+    name = traces.pipeline.name
+    return [ServiceNote(folder, note) for folder in dict.fromkeys(folders) for note in notes_on(name, folder)]
+
+
+def _data(traces: Traces) -> list[Folder]:
+    """The ``--data`` of ``serve --with-job``, if the snapshots are in its layout."""
     data, _, name = traces.folders.savepoints.uri.rpartition("/")
     if name != "savepoints" or traces.folders.checkpoints != Folder(data).folder("checkpoints"):
         return []
-    return [Folder(data).folder(LEASES).folder(traces.pipeline.name)]
+    return [Folder(data)]
 
 
 def audit_files(traces: Traces, directory: Path) -> list[Path]:

@@ -27,12 +27,22 @@ class ClusterGroup(NamedTuple):
     name: str
 
 
+class ServiceNote(NamedTuple):
+    """A file in which a service has noted what runs."""
+
+    folder: Folder
+    name: str
+
+    def __str__(self) -> str:
+        return f"{self.folder.uri}/{self.name}"
+
+
 @dataclass(frozen=True)
 class RemovalPlan:
     """All that exists and is to go, in the order of its deletion.
 
     - ``transactional_ids``: those of the jobs. They cannot be deleted, only retired.
-    - ``folders``: subtotals and leases, and last the run ledgers. ``files``: the state of ``audit --follow``.
+    - ``folders``: subtotals and leases, and last the run ledgers. ``files``: those of services.
     - ``warnings``: what a later pipeline of this name no longer knows.
     """
 
@@ -41,7 +51,7 @@ class RemovalPlan:
     transactional_ids: Sequence[str] = ()
     topics: Sequence[str] = ()
     groups: Sequence[ClusterGroup] = ()
-    files: Sequence[Path] = ()
+    files: Sequence[Path | ServiceNote] = ()
     snapshots: Sequence[Folder] = ()
     folders: Sequence[Folder] = ()
     kept: Sequence[KeptItem] = ()

@@ -25,7 +25,7 @@ from surecount.history.journal.writing import take_over
 from surecount.model.config import Pipeline
 from surecount.operate.remove import activity, in_folders
 from surecount.operate.remove.in_kafka import InKafka
-from surecount.operate.remove.plan import RemovalPlan
+from surecount.operate.remove.plan import RemovalPlan, ServiceNote
 from surecount.operate.remove.traces import Traces
 
 _ENDS_S = 240.0
@@ -73,7 +73,7 @@ class Remover:
             transactional_ids=[transaction.id for of_job in by_job.values() for transaction in of_job],
             topics=in_kafka.topics,
             groups=in_kafka.groups,
-            files=files,
+            files=[*files, *in_folders.service_notes(traces, self.directory)],
             snapshots=snapshots,
             folders=in_folders.other_folders(traces),
             kept=[*in_kafka.kept_topics, *kept_snapshots],
@@ -160,7 +160,10 @@ def _warnings(traces: Traces, in_kafka: InKafka) -> Iterator[str]:
         yield "`surecount send` will no longer know which files the raw topics have, and will send them again"
 
 
-def _delete(path: Path) -> None:
+def _delete(path: Path | ServiceNote) -> None:
+    if isinstance(path, ServiceNote):
+        path.folder.delete(path.name)
+        return
     try:
         with suppress(FileNotFoundError):
             if path.is_dir() and not path.is_symlink():
