@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from contextlib import closing
+from contextlib import closing, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
+import psycopg
 from sqlalchemy import Connection, inspect, select
-from sqlalchemy.exc import DBAPIError
 
 from surecount.answers.view import layout
 from surecount.answers.view.bulk import execute, quoted
@@ -18,8 +18,8 @@ from surecount.errors import SurecountError
 from surecount.model.config import Store
 
 _SQLITE_SUFFIXES = ("-wal", "-shm", "")
-_DEPENDENTS = "2BP01"
-"""PostgreSQL's SQLSTATE if other objects depend on what is to be dropped."""
+_NOT_ONLY_OURS = (psycopg.errors.DependentObjectsStillExist, psycopg.errors.InsufficientPrivilege)
+"""A schema has other objects, or another owner."""
 _MAY_CREATE_SCHEMAS = "SELECT has_database_privilege(current_database(), 'CREATE')"
 
 
@@ -67,19 +67,14 @@ class ViewTables:
 def _drop(database: Database, connection: Connection, tables: Tables) -> None:
     try:
         layout.drop_tables(connection, tables)
-    except DBAPIError as error:
-        if getattr(error.orig, "sqlstate", None) != _DEPENDENTS:
-            raise
-        dependents = "; ".join(str(error.orig).splitlines()[1:-1]).removeprefix("DETAIL:").strip()
+    except psycopg.errors.DependentObjectsStillExist as error:
+        dependents = "; ".join((error.diag.message_detail or "").splitlines())
         problem = f"{database}: the tables of the view are still in use: {dependents}"
         raise SurecountError(problem, "drop these objects, and run the same command again", exit_code=1) from None
     # If this user cannot create a schema, an admin has, and the next view will need it.
     if (schema := tables.namespace.schema) and connection.exec_driver_sql(_MAY_CREATE_SCHEMAS).scalar_one():
-        try:
-            with connection.begin_nested():
-                execute(connection, f"DROP SCHEMA {quoted(schema)}")
-        except DBAPIError:  # it has other objects, or another owner
-            return
+        with suppress(*_NOT_ONLY_OURS), connection.begin_nested():
+            execute(connection, f"DROP SCHEMA {quoted(schema)}")
 
 
 def _is_empty_file(database: Database, connection: Connection) -> bool:

@@ -121,7 +121,7 @@ class Journal:
     @cached_property
     def statements(self) -> dict[str, Close]:
         """Like :attr:`periods`, after those of ended books. These have the number of their books, as in ``march@1``."""
-        statements = {}
+        statements: dict[str, Close] = {}
         for number, entries in enumerate(self.ended, 1):
             statements |= {f"{name}@{number}": close for name, close in Journal(entries).periods.items()}
         return statements | self.periods

@@ -5,6 +5,7 @@ import signal
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
+from types import SimpleNamespace
 
 import pytest
 
@@ -48,8 +49,9 @@ def postgres(monkeypatch):
         yield server
 
 
-@pytest.mark.timeout(2_400)
-def test_a_pipeline_is_deployed_and_removed_through_kills_and_its_name_is_used_again(make, postgres, tmp_path):
+@pytest.fixture
+def team(make, postgres):
+    """A pipeline that is not deployed yet, and what its team does with it."""
     run = make(PIPELINE.replace("STORE", postgres.url), partitions=1)
     name, admin, stack = run.pipeline.name, Admin(run.pipeline.kafka), run.stack
 
@@ -85,48 +87,64 @@ def test_a_pipeline_is_deployed_and_removed_through_kills_and_its_name_is_used_a
             own.removeprefix(name) for own in names if own.startswith((f"{name}.", f"{name}-", f"surecount.{name}."))
         }
 
+    doings = (attempt, succeed, send, edit, january, left_in_kafka)
+    return SimpleNamespace(run=run, **{doing.__name__: doing for doing in doings})
+
+
+@pytest.mark.timeout(1_800)
+def test_two_first_deploys_at_once_and_a_killed_one_give_the_true_bill(team):
+    run, name = team.run, team.run.pipeline.name
+
     # 1. Two first deploys at once. One may be refused, and one job runs.
-    send(f"{name}.in", ("01-10", 1, "live"), ("01-11", 20, "eu"), ("01-12", "300", "live"))
+    team.send(f"{name}.in", ("01-10", 1, "live"), ("01-11", 20, "eu"), ("01-12", "300", "live"))
     with ThreadPoolExecutor() as pool:
-        codes = sorted(done.returncode for done in pool.map(lambda _: attempt("deploy", "--yes"), range(2)))
+        codes = sorted(done.returncode for done in pool.map(lambda _: team.attempt("deploy", "--yes"), range(2)))
     assert codes in ([0, 0], [0, 1])
     assert len(run.flink.all_running(run.job.name)) == 1
 
     # 2. A deploy that upgrades, replays and recounts is killed while no job runs.
-    edit('["live"] }]', '["live", "eu"] }]\nlenient = true')
+    team.edit('["live"] }]', '["live", "eu"] }]\nlenient = true')
     change = ("deploy", "--yes", "--from", "2025-01-01")
-    assert attempt(*change, killed_at="submitting").returncode == -signal.SIGKILL
-    succeed(*change)
-    assert january() == 321
-    succeed("view", "--once")
-    statement = succeed("periods export", "jan")
+    assert team.attempt(*change, killed_at="submitting").returncode == -signal.SIGKILL
+    team.succeed(*change)
+    assert team.january() == 321
 
-    # 3. The removal respects what others have in the database, and is killed among the topics.
+
+@pytest.mark.timeout(1_800)
+def test_a_killed_removal_continues_and_the_name_is_used_again(team, postgres, tmp_path):
+    run, name, stack = team.run, team.run.pipeline.name, team.run.stack
+    team.send(f"{name}.in", ("01-10", 1, "live"))
+    team.succeed("deploy", "--yes")
+    assert team.january() == 1
+    team.succeed("view", "--once")
+    statement = team.succeed("periods export", "jan")
+
+    # 1. The removal respects what others have in the database, and is killed among the topics.
     with postgres.connect() as connection:
         connection.execute(f"CREATE TABLE public.prices (cents int); CREATE TABLE {name}.notes (note text)")
         connection.execute(f"CREATE VIEW public.report AS SELECT * FROM {name}.monthly")
-        refused = attempt("remove", "--yes")
+        refused = team.attempt("remove", "--yes")
         assert (refused.returncode, "view report depends" in " ".join(refused.stderr.split())) == (1, True)
         assert run.flink.running(run.job.name)
         connection.execute("DROP VIEW public.report")
-    assert attempt("remove", "--yes", killed_at=f"deleting {name}.rejects").returncode == -signal.SIGKILL
-    succeed("remove", "--yes")
-    assert left_in_kafka() == {".in", ".journal", ".periods", ".sent-files"}
+    assert team.attempt("remove", "--yes", killed_at=f"deleting {name}.rejects").returncode == -signal.SIGKILL
+    team.succeed("remove", "--yes")
+    assert team.left_in_kafka() == {".in", ".journal", ".periods", ".sent-files"}
     assert {*postgres.rows(OF_POSTGRES)} == {("public", "prices"), (name, "notes")}
 
-    # 4. Kafka still knows the job's transactional ids, and the next pipeline needs no --accept.
-    edit(f"{name}.in", f"{name}.new")
-    succeed("deploy", "--yes")
-    send(f"{name}.new", ("01-10", 7, "live"))
-    assert succeed("periods export", "jan@1") == statement
-    succeed("stop")
+    # 2. Kafka still knows the job's transactional ids, and the next pipeline needs no --accept.
+    team.edit(f"{name}.in", f"{name}.new")
+    team.succeed("deploy", "--yes")
+    team.send(f"{name}.new", ("01-10", 7, "live"))
+    assert team.succeed("periods export", "jan@1") == statement
+    job_id = run.flink.running(run.job.name).id
+    team.succeed("stop")
 
-    # 5. The Flink of `serve --with-job` is down when its pipeline is removed.
+    # 3. The Flink of `serve --with-job` is down when its pipeline is removed.
     own_flink = Stack(tmp_path / "own", is_owned=True)
     own_flink.up(kafka=False, storage=Storage.of(str(stack.directory)), flink_port=0)
     own_flink.down()
-    job_id = run.flink.jobs()[-1].id
-    succeed("remove", "--yes", "--all", directory=own_flink.directory)
-    assert left_in_kafka() == {".in", ".new"}
+    team.succeed("remove", "--yes", "--all", directory=own_flink.directory)
+    assert team.left_in_kafka() == {".in", ".new"}
     folders = [path.name for root in (stack.savepoints_dir, stack.checkpoints_dir) for path in root.rglob("*")]
     assert not [folder for folder in folders if folder.startswith((f"{name}.", f"savepoint-{job_id[:6]}", job_id))]
