@@ -89,7 +89,10 @@ public final class StoredTopic implements AutoCloseable {
         return partitions;
     }
 
-    /** Visits the batches that have an offset from {@code from} to before {@code until}, in their order. */
+    /**
+     * Visits the batches that have an offset from {@code from} to before {@code until}, in their order. Throws
+     * IOException if Kafka does not send them all: callers take a batch that they have not seen for deleted.
+     */
     public void read(int partition, long from, long until, BatchVisitor visitor) throws IOException {
         long next = from;
         while (next < until) {
@@ -101,7 +104,7 @@ public final class StoredTopic implements AutoCloseable {
                 next = batch.nextOffset();
             }
             if (next <= asked) {
-                return; // compaction has removed the rest
+                throw new IOException(name + "-" + partition + " ends at offset " + asked + ", and not at " + until);
             }
         }
     }

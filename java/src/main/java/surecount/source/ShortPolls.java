@@ -34,13 +34,16 @@ final class ShortPolls {
     @SuppressWarnings("unchecked")
     void install(KafkaConsumer<?, ?> consumer, Consumer<ConsumerRecords<byte[], byte[]>> shown) {
         ConsumerDelegate<?, ?> delegate = Internals.get(consumer, "delegate");
+        long beganNs = System.nanoTime();
         SilentFetches fetches = SilentFetches.of(consumer);
+        StalledPartitions stalls = StalledPartitions.of(consumer);
         Supplier<Duration> longest = () -> {
-            fetches.setSilent(uncommitted.isEmpty());
+            fetches.set(uncommitted.isEmpty(), stalls.waitMs());
             return longest();
         };
         var timed = Internals.withArgument(ConsumerDelegate.class, delegate, "poll", longest, records -> {
             polled(records);
+            stalls.polled(((ConsumerRecords<?, ?>) records).nextOffsets().keySet(), (System.nanoTime() - beganNs) / 1_000_000);
             shown.accept((ConsumerRecords<byte[], byte[]>) records);
         });
         Internals.set(consumer, "delegate", timed);

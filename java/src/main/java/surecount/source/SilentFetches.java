@@ -4,10 +4,11 @@ import org.apache.flink.kafka.shaded.org.apache.kafka.clients.consumer.KafkaCons
 import surecount.Internals;
 
 /**
- * Lets a consumer that gathers its fetches ask less often in silence. Only the consumer's thread uses it.
+ * Lets a consumer's fetches wait longer while they bring nothing. Only the consumer's thread uses it.
  *
- * <p>Such a consumer waits a short time for many bytes. In silence it waits longer, but only for the first byte. So no
- * record comes later.
+ * <p>A consumer that gathers its fetches waits a short time for many bytes. In silence it waits longer, so that it asks
+ * less often. Any consumer waits longer for {@link StalledPartitions}. Both wait only for the first byte, so no record
+ * comes later.
  */
 final class SilentFetches {
 
@@ -17,26 +18,29 @@ final class SilentFetches {
     private final Object config;
     private final int minBytes;
     private final int maxWaitMs;
-    private boolean isSilent;
+    private int presentWaitMs;
 
     /** Takes Kafka's {@code FetchConfig}. */
     SilentFetches(Object config) {
         this.config = config;
         minBytes = Internals.get(config, "minBytes");
         maxWaitMs = Internals.get(config, "maxWaitMs");
+        presentWaitMs = maxWaitMs;
     }
 
     static SilentFetches of(KafkaConsumer<?, ?> consumer) {
         return new SilentFetches(Internals.at(consumer, "delegate.fetcher.fetchCollector.fetchConfig"));
     }
 
-    /** Applies to the next fetch that is sent. */
-    void setSilent(boolean isSilent) {
-        if (isSilent == this.isSilent || minBytes <= 1 || maxWaitMs >= WAIT_MS) {
+    /** Applies to the next fetch that is sent. It waits for at least {@code neededMs}. */
+    void set(boolean isSilent, int neededMs) {
+        int usualMs = isSilent && minBytes > 1 ? Math.max(maxWaitMs, WAIT_MS) : maxWaitMs;
+        int waitMs = Math.max(usualMs, neededMs);
+        if (waitMs == presentWaitMs) {
             return;
         }
-        this.isSilent = isSilent;
-        Internals.set(config, "minBytes", isSilent ? 1 : minBytes);
-        Internals.set(config, "maxWaitMs", isSilent ? WAIT_MS : maxWaitMs);
+        presentWaitMs = waitMs;
+        Internals.set(config, "minBytes", waitMs > maxWaitMs ? 1 : minBytes);
+        Internals.set(config, "maxWaitMs", waitMs);
     }
 }

@@ -17,17 +17,25 @@ class SilentFetchesTest {
     void aGatheringConsumerWaitsForTheFirstByteInSilence() {
         FetchConfig config = config(4_096, 250);
         var fetches = new SilentFetches(config);
-        fetches.setSilent(true);
+        fetches.set(true, 0);
         assertEquals(List.of(1, SilentFetches.WAIT_MS), List.of(config.minBytes, config.maxWaitMs));
-        fetches.setSilent(false);
+        fetches.set(false, 0);
         assertEquals(List.of(4_096, 250), List.of(config.minBytes, config.maxWaitMs));
+    }
+
+    @Test
+    void eachConsumerWaitsAsLongAsAStallNeeds() {
+        for (FetchConfig config : List.of(config(1, 500), config(4_096, 250))) {
+            new SilentFetches(config).set(false, 3_000);
+            assertEquals(List.of(1, 3_000), List.of(config.minBytes, config.maxWaitMs));
+        }
     }
 
     @Test
     void otherConsumersKeepTheirSettings() {
         for (FetchConfig config : List.of(config(1, 500), config(4_096, 5_000))) {
             var before = List.of(config.minBytes, config.maxWaitMs);
-            new SilentFetches(config).setSilent(true);
+            new SilentFetches(config).set(true, 0);
             assertEquals(before, List.of(config.minBytes, config.maxWaitMs));
         }
     }
