@@ -16,19 +16,17 @@ from confluent_kafka.admin import OffsetSpec  # type: ignore[attr-defined]
 from surecount.cluster.kafka import topics
 from surecount.cluster.kafka.admin import Admin
 from surecount.cluster.kafka.alignment import Run
-from surecount.cluster.kafka.clients import Consumer
 from surecount.cluster.kafka.consumer_groups import committed
-from surecount.cluster.kafka.partition import TopicPartition, named
-from surecount.cluster.kafka.ranges import Ranges, read_ranges
+from surecount.cluster.kafka.fetch_wait import PATIENCE_S, stalled
+from surecount.cluster.kafka.partition import TopicPartition
+from surecount.cluster.kafka.ranges import RangeCursor, Ranges, read_ranges
 from surecount.cluster.kafka.reader import (
-    NoAnswerError,
+    RenewedConsumer,
     TopicReader,  # noqa: TID251
     consumer_config,
-    open_consumer,
     raise_unreadable,
 )
 from surecount.cluster.kafka.refusals import NoBrokerError
-from surecount.cluster.kafka.renewal import Renewal
 from surecount.cluster.kafka.sifter import Sifter
 from surecount.errors import DeniedError
 from surecount.model.config import Kafka
@@ -39,7 +37,6 @@ OnProgress = Callable[[int, int], object]
 
 SAMPLE = 31
 """The number of records in a sample."""
-_PATIENCE_S = 60.0
 _LOOKUP_S = 1.0
 # What a client fetches ahead is decompressed in vain when the next range begins.
 _FOR_RANGES = {"queued.min.messages": 20_000, "max.partition.fetch.bytes": 256 << 10}
@@ -83,13 +80,12 @@ class KafkaLog:
         kafka: Kafka,
         needed: Iterable[str] = (),
         on_poll: Callable[[], object] = lambda: None,
-        timeout_s: float = _PATIENCE_S,
+        timeout_s: float = PATIENCE_S,
         settings: Mapping[str, object] = {},
     ) -> None:
         self._kafka, self._needed, self._on_poll = kafka, [*needed], on_poll
         self._timeout_s, self._settings = timeout_s, settings
-        self._consumers: dict[bool, tuple[Consumer, set[str]]] = {}
-        self._renewals: dict[bool, Renewal] = {}
+        self._consumers: dict[bool, tuple[RenewedConsumer, set[str]]] = {}
 
     @cached_property
     def _admin(self) -> Admin:
@@ -185,49 +181,39 @@ class KafkaLog:
 
     def _runs(self, ranges: Ranges, *, is_sample: bool) -> Iterator[Run]:
         if topics := {topic for (topic, _), (begin, end) in ranges.items() if begin < end}:
-            consumer, failed = self._consumer(topics, is_sample=is_sample), partial(raise_unreadable, self._kafka)
-            renewed = partial(self._renewed, topics, is_sample=is_sample)
-            yield from read_ranges(consumer, ranges, self._polled, failed, is_sample=is_sample, renewed=renewed)
-
-    def _renewed(self, topics: set[str], *, is_sample: bool) -> Consumer | None:
-        """Another consumer, if the secrets of the present one were replaced."""
-        if not self._renewals[is_sample].is_due():
-            return None
-        outdated, _ = self._consumers.pop(is_sample)
-        outdated.close()
-        return self._consumer(topics, is_sample=is_sample)
-
-    def _polled(self, silent_s: float, left: Collection[TopicPartition]) -> None:
-        if silent_s > self._timeout_s:
-            raise NoAnswerError(
-                f"no records of {', '.join(map(named, sorted(left)))} arrived for {self._timeout_s:g} s"
+            client, failed = self._client(topics, is_sample=is_sample), partial(raise_unreadable, self._kafka)
+            yield from read_ranges(
+                client.consumer, ranges, self._polled, failed, is_sample=is_sample, renewed=client.successor
             )
+
+    def _polled(self, cursor: RangeCursor) -> None:
+        if cursor.silent_s > self._timeout_s:
+            raise stalled(cursor.left, self._timeout_s, cursor.last_error)
         self._on_poll()
 
-    def _consumer(self, topics: set[str], *, is_sample: bool) -> Consumer:
+    def _client(self, topics: set[str], *, is_sample: bool) -> RenewedConsumer:
         """The consumer for some topics. A connected one would look for a new topic's leaders only once a second."""
         if is_sample not in self._consumers:
             settings = _FOR_SAMPLES if is_sample else _FOR_RANGES
-            self._renewals[is_sample] = Renewal(self._kafka)
-            self._consumers[is_sample] = open_consumer(self._current(), **settings, **self._settings), {*topics}
-        consumer, known = self._consumers[is_sample]
+            self._consumers[is_sample] = RenewedConsumer(self._current, **settings, **self._settings), {*topics}
+        client, known = self._consumers[is_sample]
         for topic in sorted(topics - known):
             with suppress(KafkaException):  # the reading will tell the cause
-                consumer.list_topics(topic, _LOOKUP_S)
+                client.consumer.list_topics(topic, _LOOKUP_S)
         known |= topics
-        return consumer
+        return client
 
     def close(self) -> None:
         """Close the clients. A service gets its admin client back for other questions."""
         vars(self).pop("_admin", None)
         while self._consumers:
-            self._consumers.popitem()[1][0].close()
+            self._consumers.popitem()[1][0].consumer.close()
 
 
 def first_records(kafka: Kafka, names: Iterable[str], *, most_bytes: int, patience_s: float) -> Iterator[Message]:
     """Yield committed records from the start of all partitions, up to their ends or ``most_bytes``.
 
-    It also ends if no record arrives for ``patience_s`` seconds. Raises SurecountError if the topics cannot be read.
+    Raises SurecountError if the topics cannot be read, such as NoAnswerError after ``patience_s`` without a record.
     """
     return _records(kafka, names, lambda bounds: bounds, most_bytes, patience_s)
 
@@ -252,7 +238,7 @@ def _records(
     kafka: Kafka, names: Iterable[str], choose: Callable[[Ranges], Ranges], most_bytes: int, patience_s: float
 ) -> Iterator[Message]:
     log = KafkaLog(kafka, timeout_s=patience_s, settings={"auto.offset.reset": "earliest"})
-    with closing(log), suppress(NoAnswerError):
+    with closing(log):
         for run in log.read(choose(log.bounds(topics.offsets(kafka, names)))):
             for message in run.messages:
                 if most_bytes <= 0:

@@ -36,8 +36,9 @@ from surecount.cluster.breaker import Breaker
 from surecount.cluster.kafka import topics
 from surecount.cluster.kafka.admin import Admin, MissingError
 from surecount.cluster.kafka.clients import Consumer
+from surecount.cluster.kafka.fetch_wait import SETTING, FetchWait, NoAnswerError, Stall
 from surecount.cluster.kafka.partition import TopicPartition, named
-from surecount.cluster.kafka.ranges import Ranges
+from surecount.cluster.kafka.ranges import Ranges, may_pass
 from surecount.cluster.kafka.reader import offset_of, open_consumer, partition_of
 from surecount.cluster.kafka.refusals import LoginError, NoBrokerError, check_allowed
 from surecount.cluster.kafka.renewal import Renewal
@@ -66,7 +67,8 @@ _KAFKA_RETRY_S = 1.0
 _LOGIN_RETRY_S = 5.0
 _TIDY_EVERY_S = 300.0
 # By default, the client finds new partitions after 5 minutes.
-_CONSUMER = {"session.timeout.ms": 6_000, "fetch.wait.max.ms": 500, "topic.metadata.refresh.interval.ms": 10_000}
+_CONSUMER = {"session.timeout.ms": 6_000, "topic.metadata.refresh.interval.ms": 10_000}
+_FETCH_WAIT_MS = 500
 _OUT_OF_RANGE = (KafkaError.OFFSET_OUT_OF_RANGE, KafkaError._AUTO_OFFSET_RESET, KafkaError._NO_OFFSET)
 
 
@@ -137,10 +139,16 @@ class Session:
                 self.store.keep_running(shape for shape in shapes(pipeline) if shape.aggregate in names)
                 self._running = RunningReader(pipeline, self.store, self._admin, self._group)
                 opened.callback(self._running.close)
-            settings = {"group.id": self._group, **_CONSUMER}
-            self._consumer = open_consumer(pipeline.kafka, error_cb=lambda _: None, **settings)
-            self._consumer.subscribe(self._topics, on_assign=self._on_assign, on_revoke=self._on_revoke)
+            self._wait = FetchWait(_FETCH_WAIT_MS)
+            self._stall = Stall(self._wait)
+            self._consumer = self._subscribed()
             self._opened = opened.pop_all()
+
+    def _subscribed(self) -> Consumer:
+        settings = {"group.id": self._group, SETTING: self._wait.ms, **_CONSUMER}
+        consumer = open_consumer(self._pipeline.kafka, error_cb=lambda _: None, **settings)
+        consumer.subscribe(self._topics, on_assign=self._on_assign, on_revoke=self._on_revoke)
+        return consumer
 
     def __enter__(self) -> Self:
         return self
@@ -188,10 +196,19 @@ class Session:
         if self._publishing.is_on_duty and (complete_ms := self._complete_ms()) >= self._began_ms:
             self._publishing.step(complete_ms, self._closed_until_all())
         self._expire()
+        self._check_stall()
         if self.store.is_aside and self._has_all():
             self.store.switch()
             raise FencedError(f"the tables of generation {self._pipeline.generation} answer from now on")
         return is_written
+
+    def _check_stall(self) -> None:
+        """Give fetches more time if they bring nothing below the ends. Raises NoAnswerError if that does not help."""
+        unread = {at: (self.positions[at].next_offset, end) for at, end in self._committed[1].items()}
+        if self._stall.needs_longer_wait(self._consumer, unread):
+            outdated, self._consumer = self._consumer, self._subscribed()
+            outdated.close()
+            self._assigned = []
 
     def _check_cut_start(self, runs: Sequence[Run]) -> None:
         """A view may begin before the first run. That run notes what it lacks before it writes any output."""
@@ -288,7 +305,7 @@ class Session:
             self._assigned = list(self.positions)  # begins again after the deleted records, and notes them
         elif error.code() == KafkaError._MAX_POLL_EXCEEDED:
             raise FencedError("the view was paused for too long, and has lost its partitions")
-        elif not error.retriable():
+        elif not may_pass(error):
             rights = (Right("topic", str(message.topic()), ("Read",)), Right("group", self._group, ("Read",)))
             check_allowed(self._pipeline.kafka, error, "results cannot be read", rights)
             raise SurecountError(f"results cannot be read: {error.str()}")
@@ -452,7 +469,7 @@ def fill(
             breaker.failed(error.message)
         except FencedError as error:
             tell_once(error, "reading the positions again")
-        except (NoBrokerError, MissingError, WaitTimeoutError) as error:
+        except (NoBrokerError, NoAnswerError, MissingError, WaitTimeoutError) as error:
             tell_once(error, "trying again")
             clock.wait(ended, _KAFKA_RETRY_S)
         except LoginError as error:

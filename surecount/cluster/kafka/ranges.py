@@ -23,6 +23,11 @@ _SMALL_BATCH = 400
 """So many records stay in the CPU's cache until they are freed. In batches of 10,000, each takes 70 % longer."""
 
 
+def may_pass(error: KafkaError) -> bool:
+    """Whether a consumer's error may pass while it repeats its fetch. A failed read from tiered storage is UNKNOWN."""
+    return error.retriable() or error.code() == KafkaError.UNKNOWN
+
+
 class RangeCursor:
     """Moves a consumer through some ranges. ``on_error`` gets the errors that do not pass.
 
@@ -40,6 +45,11 @@ class RangeCursor:
         self.unfinished = {partition for partition, (begin, end) in ranges.items() if begin < end}
         self.silent_s, self.last_error = 0.0, ""
         self.continue_with(consumer)
+
+    @property
+    def left(self) -> Ranges:
+        """The offsets that are still to be read."""
+        return {partition: (self.positions[partition], self._ranges[partition][1]) for partition in self.unfinished}
 
     def continue_with(self, consumer: Consumer) -> None:
         """Read the rest of the ranges with a consumer."""
@@ -88,7 +98,7 @@ class RangeCursor:
             elif error.code() == KafkaError._PARTITION_EOF:
                 # The offsets up to the end may all be transaction markers and aborted records.
                 reached = message.offset() or 0
-            elif error.retriable():
+            elif may_pass(error):
                 self.last_error = error.str()
             else:
                 self._on_error(message, error)
@@ -98,17 +108,16 @@ class RangeCursor:
 def read_ranges(
     consumer: Consumer,
     ranges: Ranges,
-    on_poll: Callable[[float, Collection[TopicPartition]], object],
+    on_poll: Callable[[RangeCursor], object],
     on_error: OnError,
     *,
     is_sample: bool = False,
-    renewed: Callable[[], Consumer | None] = lambda: None,
+    renewed: Callable[[float, Collection[TopicPartition]], Consumer | None] = lambda *_: None,
 ) -> Iterator[Run]:
     """The records of some ranges, in small batches, from a consumer that serves many readings.
 
-    ``on_poll`` gets the seconds since the last message, and the unfinished partitions. It may raise. ``on_error`` gets
-    the errors of these partitions that do not pass, and has to raise. While nothing arrives, ``renewed`` may give
-    another consumer.
+    ``on_poll`` may raise. ``on_error`` gets the errors of unfinished partitions that do not pass, and has to raise.
+    ``renewed`` gets the seconds since the last message and these partitions, and may give another consumer.
     """
 
     def failed(message: Message, error: KafkaError) -> None:
@@ -117,7 +126,7 @@ def read_ranges(
 
     cursor = RangeCursor(consumer, ranges, failed, _SMALL_BATCH, is_sample=is_sample)
     while cursor.unfinished:
-        on_poll(cursor.silent_s, cursor.unfinished)
-        if cursor.silent_s and (successor := renewed()) is not None:
+        on_poll(cursor)
+        if (successor := renewed(cursor.silent_s, cursor.unfinished)) is not None:
             cursor.continue_with(successor)
         yield from cursor.poll(0.002 if is_sample else 0.02)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Collection
 from functools import partial
 from typing import TYPE_CHECKING, Any, NoReturn, Self
 
@@ -14,10 +15,12 @@ from confluent_kafka import (
     TopicPartition as ClientPartition,
 )
 
-from surecount.cluster.kafka import clients
+from surecount.cluster.kafka import clients, fetch_wait
 from surecount.cluster.kafka.alignment import Pacer, Run
 from surecount.cluster.kafka.clients import Consumer
-from surecount.cluster.kafka.partition import TopicPartition, named
+from surecount.cluster.kafka.fetch_wait import FetchWait, stalled
+from surecount.cluster.kafka.fetch_wait import NoAnswerError as NoAnswerError  # callers know it as an error of readers
+from surecount.cluster.kafka.partition import TopicPartition
 from surecount.cluster.kafka.ranges import RangeCursor, Ranges
 from surecount.cluster.kafka.refusals import check_allowed
 from surecount.cluster.kafka.renewal import Renewal
@@ -34,10 +37,6 @@ _MAX_BATCH = 10_000
 _MAX_HELD_BYTES = 16 << 20
 # librdkafka reports the second one because auto.offset.reset is "error".
 _OUT_OF_RANGE = (KafkaError.OFFSET_OUT_OF_RANGE, KafkaError._AUTO_OFFSET_RESET)
-
-
-class NoAnswerError(SurecountError):
-    """A cluster does not answer."""
 
 
 class DeletedError(SurecountError):
@@ -66,6 +65,10 @@ def client_config(kafka: Kafka) -> dict[str, str | int | float | bool]:
 
 def consumer_config(kafka: Kafka, **settings: object) -> dict[str, Any]:
     """The properties of :func:`open_consumer`."""
+    # The pipeline file may know that fetches need more time, and so save a reader its first attempts.
+    wait_ms = str(settings.get(fetch_wait.SETTING, fetch_wait.SHORTEST_MS))
+    stated_ms = kafka.properties.get(fetch_wait.SETTING, wait_ms)
+    is_short = stated_ms.isdecimal() and int(stated_ms) < int(wait_ms)
     return {
         **client_config(kafka),
         # librdkafka requires it, although this consumer joins no group and commits no offsets.
@@ -76,16 +79,13 @@ def consumer_config(kafka: Kafka, **settings: object) -> dict[str, Any]:
         "enable.partition.eof": True,
         # By default the fetcher pauses for a second whenever its queue is full.
         "fetch.queue.backoff.ms": 2,
-        # A resumed partition has to wait for pending fetches of partitions that are at their end.
-        "fetch.wait.max.ms": 10,
         "queued.max.messages.kbytes": _QUEUE_KIB,
         # The client decompresses a whole response at once. With the default of 50 MB, that can take a gigabyte.
         "fetch.max.bytes": _FETCH_BYTES,
         # librdkafka refuses a larger one, which the pipeline file may set for producers.
         "message.max.bytes": _FETCH_BYTES,
         **settings,
-        # A fetch from tiered storage needs more time.
-        **{name: value for name, value in kafka.properties.items() if name == "fetch.wait.max.ms"},
+        fetch_wait.SETTING: wait_ms if is_short else stated_ms,
     }
 
 
@@ -111,6 +111,31 @@ def raise_unreadable(kafka: Kafka, message: Message, error: KafkaError) -> NoRet
     raise (DeletedError if error.code() in _OUT_OF_RANGE else SurecountError)(f"{failure}: {error.str()}")
 
 
+class RenewedConsumer:
+    """The ``consumer`` of a reader of ranges, which is replaced when it is the reason that nothing arrives.
+
+    ``cluster`` tells where each one connects. ``settings`` are those of :func:`open_consumer`.
+    """
+
+    def __init__(self, cluster: Callable[[], Kafka], **settings: object) -> None:
+        self._cluster, self._settings, self._wait = cluster, settings, FetchWait()
+        self._open()
+
+    def _open(self) -> None:
+        kafka = self._cluster()
+        self._renewal = Renewal(kafka)
+        self.consumer = open_consumer(kafka, **{fetch_wait.SETTING: self._wait.ms, **self._settings})
+
+    def successor(self, silent_s: float, unread: Collection[TopicPartition]) -> Consumer | None:
+        """A new consumer, if fetches need more time, or the secrets were replaced. A reading may outlive a password."""
+        if not silent_s or not (self._renewal.is_due() or self._wait.grows(self.consumer, unread, silent_s)):
+            return None
+        outdated = self.consumer
+        self._open()
+        outdated.close()
+        return self.consumer
+
+
 class TopicReader:
     """Read ``ranges`` once, as a context manager.
 
@@ -120,9 +145,8 @@ class TopicReader:
 
     def __init__(self, kafka: Kafka, ranges: Ranges, *, spread_ms: int, timeout_s: float) -> None:
         self._ranges, self._timeout_s, self._last_error = ranges, timeout_s, ""
-        self._kafka = kafka
-        self._renewal = Renewal(kafka)
-        self._consumer = open_consumer(kafka, error_cb=self._note)
+        self._client = RenewedConsumer(lambda: kafka, error_cb=self._note)
+        self._consumer = self._client.consumer
         self._cursor = RangeCursor(self._consumer, ranges, partial(raise_unreadable, kafka), _MAX_BATCH)
         self._unfinished = self._cursor.unfinished
         self._pacer = Pacer(self._unfinished, spread_ms)
@@ -163,23 +187,15 @@ class TopicReader:
         """
         if (run := self._pacer.release()) is not None:
             return [run]
-        if self._cursor.silent_s and self._renewal.is_due():
-            self._renew()
+        if (successor := self._client.successor(self._cursor.silent_s, self._unfinished)) is not None:
+            self._consumer, self._paused = successor, frozenset()
+            self._cursor.continue_with(successor)
         runs = self._cursor.poll(wait_s)
         if self._cursor.silent_s > self._timeout_s and self._unfinished:
-            raise self._stalled()
+            raise stalled(self._cursor.left, self._timeout_s, self._cursor.last_error or self._last_error)
         admitted = self._pacer.admit(runs)
         self._limit_held()
         return admitted
-
-    def _renew(self) -> None:
-        """Continue with the present secrets. A long reading outlives a password."""
-        outdated = self._consumer
-        self._renewal = Renewal(self._kafka)
-        self._consumer = open_consumer(self._kafka, error_cb=self._note)
-        outdated.close()
-        self._cursor.continue_with(self._consumer)
-        self._paused = frozenset()
 
     def _limit_held(self) -> None:
         """Pause partitions with held records while too many bytes are held.
@@ -193,12 +209,3 @@ class TopicReader:
         if ahead := more - self._paused:
             self._consumer.pause([ClientPartition(*topic_partition) for topic_partition in ahead])
         self._paused = (self._paused & held) | ahead
-
-    def _stalled(self) -> NoAnswerError:
-        pending = ", ".join(
-            f"{named(one)} at {self._cursor.positions[one]} of {self._ranges[one][1]}"
-            for one in sorted(self._unfinished)
-        )
-        error = self._cursor.last_error or self._last_error
-        last_error = f"; the client's last error: {error}" if error else ""
-        return NoAnswerError(f"no records arrived for {self._timeout_s:g} s; still to read: {pending}{last_error}")

@@ -12,7 +12,7 @@ import pickle
 import select
 import subprocess
 import sys
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from typing import IO, Any, NoReturn, cast
 
@@ -24,7 +24,7 @@ from surecount.cluster.kafka.alignment import Run
 from surecount.cluster.kafka.clients import Consumer
 from surecount.cluster.kafka.needles import Needle, sift
 from surecount.cluster.kafka.partition import TopicPartition
-from surecount.cluster.kafka.ranges import read_ranges
+from surecount.cluster.kafka.ranges import RangeCursor, read_ranges
 
 Turns = Sequence[Mapping[TopicPartition, tuple[int, int]]]
 """Ranges that are read one after the other."""
@@ -128,7 +128,7 @@ def _give_up(*_: object) -> NoReturn:
     os._exit(1)
 
 
-def _check_caller(_silent_s: float, _left: Collection[TopicPartition]) -> None:
+def _check_caller(_cursor: RangeCursor) -> None:
     if _is_readable(sys.stdin.buffer, 0):  # it asks nothing meanwhile, so it is gone
         _give_up()
 

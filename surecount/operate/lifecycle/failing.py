@@ -132,7 +132,8 @@ class _Backlog:
             bounds = log.bounds(topics.offsets(*patterns.reads(job)))
             committed = log.committed(job.group_id, bounds)
             unread = {at: (max(low, committed.get(at, low)), high) for at, (low, high) in bounds.items()}
-            # Not by offsets alone, which also count the markers of transactions.
+            self._next = {at: begin for at, (begin, end) in unread.items() if begin < end}
+            # Offsets also count the markers of transactions. So they decide only if Kafka sends no records in time.
             self._next = {at: records[0].offset() or 0 for at, records in log.sample(unread).items() if records}
 
     def is_begun(self) -> bool:

@@ -28,7 +28,7 @@ EXPLAINED = 1_000
 """How many rejects are looked at for the commonest reason."""
 MOST_BYTES = 8 << 20
 
-_PATIENCE_S = 3.0
+_PATIENCE_S = 10.0
 
 
 @dataclass(frozen=True)

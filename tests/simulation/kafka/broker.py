@@ -41,6 +41,9 @@ class Broker:
     - ``late_markers``: the markers of a transaction come some milliseconds after its end, partition by partition.
 
     ``next_loss`` is a loss for the next write only.
+
+    ``remote_read_ms`` is how long a read from tiered storage takes. As before Kafka 3.8, a consumer whose fetches wait
+    for less gets empty answers. The simulated jobs do not notice it.
     """
 
     def __init__(self, world: World) -> None:
@@ -52,6 +55,7 @@ class Broker:
         self.transactions = TransactionCoordinator(self)
         self.lost_answers = self.late_markers = 0.0
         self.next_loss: Loss | None = None
+        self.remote_read_ms = 0.0
 
     def log(self, topic: str, partition: int) -> PartitionLog | None:
         logs = self.topics[topic].logs if topic in self.topics else ()
@@ -104,6 +108,14 @@ class Broker:
         for group in self.active_groups:
             if any(topic in member.topics for member in group.members):
                 group.rebalance()
+
+    def move_to_remote(self, read_ms: float, *names: str) -> None:
+        """Move all that some topics have now to tiered storage. Without names, of all topics that may be tiered."""
+        self.remote_read_ms = read_ms
+        for name in names or self.topics:
+            if "compact" not in self.topics[name].setting("cleanup.policy"):
+                for log in self.topics[name].logs:
+                    log.local_start = log.stable
 
     def apply_retention(self) -> None:
         """Delete and compact all that the topics' settings allow. A real broker would wait for whole segments."""

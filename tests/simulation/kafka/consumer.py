@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from typing import Any
 
-from confluent_kafka import OFFSET_INVALID, OFFSET_STORED, KafkaError, Message, TopicPartition
+from confluent_kafka import OFFSET_BEGINNING, OFFSET_INVALID, OFFSET_STORED, KafkaError, Message, TopicPartition
 
 from tests.simulation.errors import Unsupported
 from tests.simulation.kafka.broker import Broker
@@ -114,7 +114,14 @@ class SimulatedConsumer(SimulatedClient):
     def _readable(self) -> list[tuple[Cursor, PartitionLog]]:
         # Sorted, since the product assigns sets, whose order differs from one Python process to the next.
         cursors = [(self._cursors[key], self._broker.log(*key)) for key in sorted(self._cursors.keys() - self._paused)]
-        return [(cursor, log) for cursor, log in cursors if log is not None and cursor.has_news(log)]
+        return [(cursor, log) for cursor, log in cursors if log is not None and self._gets_news(cursor, log)]
+
+    def _gets_news(self, cursor: Cursor, log: PartitionLog) -> bool:
+        offset = log.start if cursor.offset == OFFSET_BEGINNING else cursor.offset
+        is_too_slow = int(self._config.get("fetch.wait.max.ms", 500)) < self._broker.remote_read_ms
+        if is_too_slow and log.start <= offset < log.local_start and not self._world.is_acting:
+            return False
+        return cursor.has_news(log)
 
     def _has_news(self) -> bool:
         return (self._member is not None and self._member.partitions != self._owned) or bool(self._readable())
@@ -204,7 +211,15 @@ class SimulatedConsumer(SimulatedClient):
         self._check_alive()
         return self._config["group.id"].encode()
 
-    def get_watermark_offsets(self, partition: TopicPartition, timeout: float = -1) -> tuple[int, int]:  # noqa: ARG002
+    def get_watermark_offsets(
+        self,
+        partition: TopicPartition,
+        timeout: float = -1,  # noqa: ARG002
+        cached: bool = False,
+    ) -> tuple[int, int]:
+        if cached:
+            log = self._broker.log(partition.topic, partition.partition)
+            return (OFFSET_INVALID, OFFSET_INVALID) if log is None else (log.start, log.end)
         self._call()
         log = self._existing(partition)
         return log.start, log.readable_end(self._committed_only)

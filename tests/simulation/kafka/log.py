@@ -39,6 +39,8 @@ class PartitionLog:
         """How often its consumers have lost their connection."""
         self.last_gone_ms = -1
         """The newest timestamp of a deleted entry."""
+        self.local_start = 0
+        """The entries before this offset are only in tiered storage."""
         self._first_offsets: dict[Transaction, int] = {}
 
     @property

@@ -153,7 +153,8 @@ class Witnesses:
         if (store := self.history.get("aggregate", NO_PAST).store) is not None:
             with suppress(SurecountError):  # the store is down
                 landmarks = Landmarks(store, self.pipeline.kafka).known(names)
-                lacking = lacking_in_copies(self.pipeline.kafka, landmarks)
+            # Kafka's errors pass: a look without an answer does not show that a copy has the records.
+            lacking = lacking_in_copies(self.pipeline.kafka, landmarks)
         # Only a landmark can show that a copy has a lost record.
         judged = {landmark.where for landmark in landmarks}
         gaps = [gap for gap in noted.gaps(self.pipeline, names) if gap.where not in judged]

@@ -328,3 +328,4 @@ def test_the_copy_of_a_tiered_topic_is_tiered():
 def test_the_file_can_give_remote_fetches_more_time():
     kafka = pipeline(kafka={"properties": {"fetch.wait.max.ms": "2000"}}).kafka
     assert consumer_config(kafka, **{"fetch.wait.max.ms": 100})["fetch.wait.max.ms"] == "2000"
+    assert consumer_config(kafka, **{"fetch.wait.max.ms": 10_000})["fetch.wait.max.ms"] == "10000"
