@@ -1,4 +1,4 @@
-"""Brokers as others run them: of an older Kafka, and with a policy that restricts topics."""
+"""Brokers as others run them: of an older Kafka, with a policy that restricts topics, and with tiered storage."""
 
 from __future__ import annotations
 
@@ -27,15 +27,41 @@ def restricted(folder: Path, max_bytes: int, version: str | None = None) -> Iter
 
     The policy is compiled into ``folder``. With a ``version``, they are brokers of that Kafka.
     """
-    jars = f"{older_jars(version) if version else BROKER_JARS}/*"
-    javac = find_java().resolve().with_name("javac")
-    subprocess.run([javac, "-proc:none", "-cp", jars, "-d", folder, _HERE / "Policy.java"], check=True)
-    with patch("surecount.cluster.local.kafka._JARS", (jars, str(folder), str(_HERE))):
+    with _plugged_in("Policy.java", folder, version):
         yield {
             "message.max.bytes": str(max_bytes),
             "create.topic.policy.class.name": "Policy",
             "alter.config.policy.class.name": "Policy",
         }
+
+
+@contextmanager
+def tiered(folder: Path, version: str | None = None) -> Iterator[dict[str, str]]:
+    """Like :func:`restricted`, with ``SlowStore.java`` as the remote store. It keeps its files in ``folder``."""
+    with _plugged_in("SlowStore.java", folder, version):
+        yield {
+            "remote.log.storage.system.enable": "true",
+            "remote.log.storage.manager.class.name": "SlowStore",
+            "rsm.config.root": str(folder),
+            "remote.log.metadata.manager.listener.name": "PLAINTEXT",
+            "rlmm.config.remote.log.metadata.topic.num.partitions": "1",
+            "rlmm.config.remote.log.metadata.topic.replication.factor": "1",
+            "rlmm.config.remote.log.metadata.topic.min.isr": "1",
+            "remote.fetch.max.wait.ms": "5000",  # brokers before 3.8 ignore it
+            # By default, segments move and are deleted after minutes.
+            "remote.log.manager.task.interval.ms": "500",
+            "log.initial.task.delay.ms": "500",
+            "log.retention.check.interval.ms": "500",
+        }
+
+
+@contextmanager
+def _plugged_in(source: str, folder: Path, version: str | None) -> Iterator[None]:
+    jars = f"{older_jars(version) if version else BROKER_JARS}/*"
+    javac = find_java().resolve().with_name("javac")
+    subprocess.run([javac, "-proc:none", "-cp", jars, "-d", folder, _HERE / source], check=True)
+    with patch("surecount.cluster.local.kafka._JARS", (jars, str(folder), str(_HERE))):
+        yield
 
 
 def older_jars(version: str) -> Path:
