@@ -115,6 +115,6 @@ def test_flink_sql_follows_late_events_a_void_a_recount_a_rebuild_and_a_killed_v
         text = run.file.read_text().replace('["a", "b"]', '["b"]')
         run.file.write_text(text.replace("\n", "\ngeneration = 2\n", 1))
         send(event(LATER, 5_000, "b"))
-        run_for(run, "rebuild", "--reason", "a test", "--yes", "--accept", "fails_trial")
+        run_for(run, "rebuild", "--reason", "a test", "--yes", "--accept", "fails_trial", "--accept", "takes_out")
         expect(400, 5_000)
         run_for(run, "audit", "--view")
