@@ -7,6 +7,7 @@ import sqlite3
 from collections import defaultdict
 from collections.abc import Iterable
 from contextlib import closing
+from itertools import pairwise
 from random import Random
 from typing import Any
 
@@ -37,6 +38,7 @@ class Questions:
         self._desk, self._model, self._deletions = desk, desk.model, desk.deletions
         self._periods: dict[tuple[str, str], tuple[int, int, Any]] = {}
         """By name and aggregate: the bounds, and the first answer."""
+        self._followed_ms: list[int] = []
         self._accepted_old: dict[str, set[str]] = {}
         """By the name of a period, the events that were rejected for their age when it was closed all the same."""
 
@@ -156,10 +158,16 @@ class Questions:
         if "Kafka has deleted input" in unproven:
             return self._deletions.has_lost(INPUT, begin) and not self._desk.plan.is_followed
         if "may count again unseen" in unproven:
-            return self._deletions.has_lost(INPUT, begin - 32 * DAY) and not self._desk.plan.is_followed
+            is_searched = self._desk.plan.is_followed and not self._has_paused(begin - 32 * DAY)
+            return self._deletions.has_lost(INPUT, begin - 32 * DAY) and not is_searched
         if "Kafka may have deleted outputs" in unproven:
             return self._deletions.has_lost(OUTPUTS, begin) and not self._desk.plan.is_followed
         return "unsettled" in accepted or self._deletions.is_doubted(EVIDENCE, begin)  # an entry of the journal
+
+    def _has_paused(self, since: int) -> bool:
+        """Whether the continuous audit has been down for over two months. It searches no older ids for retries."""
+        times = [self._desk.days_ms[0], *self._followed_ms]
+        return any(later > since and later - earlier > 62 * DAY for earlier, later in pairwise(times))
 
     def periods(self, random: Random) -> None:
         """A statement never changes, and with what came later it adds up to the present numbers."""
@@ -285,6 +293,7 @@ class Questions:
     def follow(self, _: Random) -> None:
         """The continuous audit continues from where it was killed."""
         self._desk.stage.settle()
+        self._followed_ms.append(self._desk.stage.now_ms)
         done = self._desk.stage.run_for_a_while("audit", ["--follow", "--json", "--state", "follow"])
         if done.code is not None or not done.out:
             raise Fault("audit --follow fails", done)
