@@ -8,7 +8,7 @@ import pytest
 
 from tests.behaviour.test_moves import LENIENT, WITH_EU, deploy, january, team
 from tests.simulation import commands
-from tests.simulation.owner import INLINE, MODES
+from tests.simulation.owner import INGEST, INLINE, MODES
 from tests.simulation.pipelines import simulated
 
 WITH_US = '["live"]', '["live", "us"]'
@@ -50,6 +50,15 @@ def test_a_deploy_continues_at_once_after_one_that_was_killed_in_its_replay(simu
     assert owner.run.attempt("deploy", "--yes", prepare=after_write(owner, "send offsets", lambda it: it.kill())).killed
     deploy(owner)
     assert january(owner) == 321
+
+
+def test_a_deploy_continues_after_one_that_has_left_only_ingest_running(simulate):
+    owner = changed(simulate, INGEST)
+    kill = after_write(owner, "shop.aggregate/000001-stopped", lambda process: process.kill())
+    assert owner.run.attempt("deploy", "--yes", prepare=kill).killed
+    owner.send(4_000)
+    deploy(owner)
+    assert january(owner) == 4_321
 
 
 @pytest.mark.parametrize(

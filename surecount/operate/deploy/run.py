@@ -166,7 +166,10 @@ class _Deploy:
             done.rebuilt = self._rebuild(plan)
             return done
         # 1. Whatever can refuse does so while the old jobs still run.
-        done.rehearsals = self._rehearse(plan)
+        can_count = not self._is_between_jobs(plan)
+        done.rehearsals = self._rehearse(plan if can_count else replace(plan, restatements=()))
+        if plan.restatements and not can_count:
+            self.observer.note(f"the past can be counted only when {self.pipeline.aggregate_job.name} runs again")
         if self.options.dry_run:
             return done
         if plan.steps:
@@ -189,7 +192,7 @@ class _Deploy:
             ledger.restate_from(numbers.since_ms)
         if plan.steps:
             # A further run is another deploy's, or a killed one's. The rehearsal has not seen what that has counted.
-            is_rehearsed = bool(plan.restatements) and (self._numbers_of_runs() - runs).total() <= len(plan.job_steps)
+            is_rehearsed = bool(done.rehearsals) and (self._numbers_of_runs() - runs).total() <= len(plan.job_steps)
             self._follow_with_numbers(numbers, done, is_rehearsed=is_rehearsed)
             numbers = self._numbers(self._journal())
         if numbers.has_undecided and not numbers.restatements():
@@ -243,6 +246,13 @@ class _Deploy:
             problem = f"the change needs a new generation: {'; '.join(reasons)}"
             raise SurecountError(problem, f"{hint}; then run the same command again", exit_code=1)
         return DeployPlan(generation, jobs, rebuild=[*dict.fromkeys(reasons)])
+
+    def _is_between_jobs(self, plan: DeployPlan) -> bool:
+        """Whether ingest runs, and a killed deploy has left the aggregate job stopped. No count fits both then."""
+        actions = {step.job.kind: step.action for step in plan.jobs}
+        if (actions.get("ingest"), actions.get("aggregate")) != (Action.NOTHING, Action.START):
+            return False
+        return not self._control().ledger(self.pipeline.aggregate_job).is_held()
 
     def _rehearse(self, plan: DeployPlan) -> list[recount.Recounted]:
         """Try the new rules on the newest records, and count the past by them. Raises each refusal."""
