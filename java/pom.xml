@@ -186,6 +186,11 @@
         <version>${maven.jar.plugin.version}</version>
         <configuration>
           <outputDirectory>${project.build.directory}/flink</outputDirectory>
+          <archive>
+            <manifestEntries>
+              <Premain-Class>surecount.FatalErrors</Premain-Class>
+            </manifestEntries>
+          </archive>
         </configuration>
       </plugin>
       <plugin>
