@@ -209,8 +209,19 @@ IAM_ACTIONS = {
 }
 
 
+ADDED_SETTINGS = {
+    "none": ("[source]", ""),
+    "publish": ("[[aggregate]]", 'publish = "shop.totals"'),
+    "running": ("[[aggregate]]", 'running = "1 s"'),
+    "ingest": ("[source]", 'deduplicate = "ingest"'),
+}
+
+
 @pytest.mark.parametrize("generation", [1, 2])
-def test_the_iam_policy_has_each_right_of_the_example(generation):
+@pytest.mark.parametrize(("table", "setting"), ADDED_SETTINGS.values(), ids=ADDED_SETTINGS)
+def test_the_iam_policy_has_each_right_of_the_example(generation, table, setting, tmp_path):
+    file = shutil.copytree(EXAMPLE, tmp_path / "msk") / "shop.toml"
+    file.write_text(file.read_text().replace(table, f"{table}\n{setting}"))
     statements = json.loads((EXAMPLE / "policy.json").read_text())["Statement"]
 
     def allowed_on(right):
@@ -219,6 +230,6 @@ def test_the_iam_policy_has_each_right_of_the_example(generation):
         matching = [rule for rule in statements if any(fnmatchcase(arn, pattern) for pattern in rule["Resource"])]
         return {action.removeprefix("kafka-cluster:") for rule in matching for action in rule["Action"]}
 
-    for needed in rights.needed(as_generation(config.load(EXAMPLE / "shop.toml"), generation)):
+    for needed in rights.needed(as_generation(config.load(file), generation)):
         for operation in needed.right.operations:
             assert {*IAM_ACTIONS[needed.right.kind, operation].split()} <= allowed_on(needed.right), needed.right
