@@ -29,6 +29,7 @@ from rich.text import Text
 from typer.core import TyperGroup
 
 from surecount._util.foreign_text import visible
+from surecount.cli import memory_errors
 from surecount.cli.step_log import steps
 from surecount.cluster.flink import rest_tls
 from surecount.errors import SurecountError
@@ -157,6 +158,7 @@ def run(app: typer.Typer) -> None:
 
     for number in (signal.SIGINT, signal.SIGTERM):
         signal.signal(number, stop)
+    memory_errors.handle_aborts()
     try:
         with _repeating_dropped_interrupts():
             app(standalone_mode=True)
@@ -164,6 +166,9 @@ def run(app: typer.Typer) -> None:
         if stopped_by:  # whatever the type: confluent_kafka turns an interrupt in a constructor into a TypeError
             err.print("interrupted")
             sys.exit(128 + stopped_by[0])
+        if memory_errors.is_out_of_memory(error):
+            memory_errors.report()
+            sys.exit(2)
         if isinstance(error, OSError) and error.errno in (errno.ENOSPC, errno.EDQUOT):
             where = error.filename or "a file"
             error = SurecountError(

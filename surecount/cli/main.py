@@ -21,6 +21,7 @@ from typer.core import TyperCommand, TyperGroup, TyperOption
 
 from surecount import __version__
 from surecount.cli.console import ending_at_once, out, run, with_rest_tls
+from surecount.cli.memory_errors import require_room_for_numpy
 from surecount.cli.step_log import steps
 
 COMMANDS = {
@@ -90,6 +91,7 @@ def load(name: str) -> Any:
     """Import a command, and return it as typer's group would hold it."""
     path, summary = COMMANDS[name]
     module, _, attribute = path.partition(".")
+    require_room_for_numpy()
     with ending_at_once():
         found = getattr(_import_without_gc(f"surecount.cli.{module}"), attribute)
     holder = typer.Typer()

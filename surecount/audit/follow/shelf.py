@@ -116,6 +116,8 @@ class Shelf:
             yield
         except PermissionError as error:
             raise unusable(self.folder / name, error) from error
+        except MemoryError:  # Arrow's is also one of DAMAGE
+            raise
         except DAMAGE as error:
             hint = (
                 f"restore it; or delete {self.folder}: the audit then reads again what Kafka still has, and can no "

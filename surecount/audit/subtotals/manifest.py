@@ -76,6 +76,8 @@ def reading(folder: Folder, name: str) -> Iterator[IO[bytes]]:
         with folder.opened(name) as stream:
             watched = _WatchedStream(stream)
             yield cast(IO[bytes], watched)
+    except MemoryError:  # Arrow's is also one of DAMAGE
+        raise
     except (SurecountError, *DAMAGE) as error:
         is_unread = watched is None or watched.has_failed
         if folder.has(name) and is_unread:

@@ -244,6 +244,8 @@ class Folder:
         """The file system and this folder's path in it. Its errors in the block become SurecountError."""
         try:
             yield self._system()
+        except MemoryError:  # Arrow's is also an ArrowException
+            raise
         except (OSError, ArrowException) as error:
             raise self._unreachable(error) from error
 
