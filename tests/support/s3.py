@@ -18,6 +18,7 @@ import pytest
 from pyarrow import fs
 
 from surecount._util.waiting import wait_until
+from surecount.cluster.flink.s3 import PAGE
 from surecount.cluster.local.ports import HOST, answers, pick
 
 _CHECKOUT = Path(__file__).parents[2]
@@ -41,6 +42,14 @@ _RIGHTS = {
 _NO_METADATA = "-Dcom.amazonaws.sdk.disableEc2Metadata=true -Daws.disableEc2Metadata=true"
 _PARTS = ("master", "volume", "filer", "s3")
 _START_S = 180
+
+
+def settings_of_the_guide(endpoint: str, scheme: str = "s3") -> dict[str, str]:
+    """Flink's settings for S3 as the guide shows them, for the store at ``endpoint``."""
+    guide = (_CHECKOUT / PAGE).read_text(encoding="utf-8")
+    [block] = [block for block in re.findall(r"(?s)```yaml\n(.*?)```", guide) if "s3.endpoint:" in block]
+    settings = dict(re.findall(r"(?m)^([\w.-]+): (\S+)", block.replace("s3://", f"{scheme}://")))
+    return settings | {"s3.endpoint": endpoint}
 
 
 def plugin_jar(kind: str) -> Path:
@@ -116,17 +125,7 @@ class S3Server:
 
     def flink_settings(self, scheme: str = "s3") -> dict[str, str]:
         """The settings of a Flink cluster that keeps its snapshots here. It takes the keys from :attr:`environment`."""
-        return {
-            "execution.checkpointing.dir": self.uri("checkpoints", scheme),
-            "execution.checkpointing.savepoint-dir": self.uri("savepoints", scheme),
-            "s3.endpoint": self.endpoint,
-            "s3.endpoint.region": REGION,
-            "s3.region": REGION,
-            "s3.chunked-encoding.enabled": "false",
-            "s3.checksum-validation.enabled": "false",
-            "s3.path.style.access": "true",
-            "security.delegation.tokens.enabled": "false",  # their provider would ask Amazon's token service
-        }
+        return settings_of_the_guide(self.endpoint, scheme)
 
     def install_plugins(self, plugins: Path, *kinds: str) -> None:
         """Link plugins, by default Hadoop's, into Flink's folder of ``plugins``."""
