@@ -28,7 +28,8 @@ x-limits:
   serve: &serve-limits { cpus: 2, mem_limit: 3g }
   view: &view-limits { cpus: 1, mem_limit: 1g }
 
-# Not more often, since every check starts a Python process.
+# Not more often, since every check starts a Python process. Docker only reports the result: it is --watch that ends a
+# container whose server stays out of service, so that Docker restarts it.
 x-check: &check
   interval: 15s
   timeout: 15s
@@ -92,7 +93,7 @@ services:
         - PYTHON_BUILD_IMAGE
         - PYTHON_IMAGE
     hostname: kafka-1
-    command: [broker, "1"]
+    command: ["--watch=broker 1 kafka-1:9092", broker, "1"]
     environment: *kafka
     volumes: ["kafka-1:/var/lib/surecount"]
     ports: ["127.0.0.1:19092:19092"]
@@ -103,7 +104,7 @@ services:
   kafka-2:
     <<: [*server, *kafka-limits]
     hostname: kafka-2
-    command: [broker, "2"]
+    command: ["--watch=broker 2 kafka-2:9092", broker, "2"]
     environment: *kafka
     volumes: ["kafka-2:/var/lib/surecount"]
     ports: ["127.0.0.1:29092:29092"]
@@ -114,7 +115,7 @@ services:
   kafka-3:
     <<: [*server, *kafka-limits]
     hostname: kafka-3
-    command: [broker, "3"]
+    command: ["--watch=broker 3 kafka-3:9092", broker, "3"]
     environment: *kafka
     volumes: ["kafka-3:/var/lib/surecount"]
     ports: ["127.0.0.1:39092:39092"]
@@ -126,7 +127,7 @@ services:
   zookeeper:
     <<: [*server, *zookeeper-limits]
     hostname: zookeeper
-    command: [zookeeper, "zookeeper:2181"]
+    command: ["--watch=zookeeper zookeeper:2181", zookeeper, "zookeeper:2181"]
     volumes: ["zookeeper:/var/lib/surecount"]
     healthcheck:
       <<: *check
@@ -135,7 +136,7 @@ services:
   jobmanager-1:
     <<: [*server, *jobmanager-limits]
     hostname: jobmanager-1
-    command: [jobmanager, jobmanager-1]
+    command: ["--watch=jobmanager http://jobmanager-1:8081", jobmanager, jobmanager-1]
     environment: *flink
     volumes: [*state, "jobmanager-1:/var/lib/surecount"]
     ports: ["127.0.0.1:8081:8081"]
@@ -147,7 +148,7 @@ services:
   jobmanager-2:
     <<: [*server, *jobmanager-limits]
     hostname: jobmanager-2
-    command: [jobmanager, jobmanager-2]
+    command: ["--watch=jobmanager http://jobmanager-2:8081", jobmanager, jobmanager-2]
     environment: *flink
     volumes: [*state, "jobmanager-2:/var/lib/surecount"]
     ports: ["127.0.0.1:8082:8081"]
@@ -159,7 +160,10 @@ services:
   taskmanager-1:
     <<: [*server, *taskmanager-limits]
     hostname: taskmanager-1
-    command: [taskmanager, taskmanager-1]
+    command:
+      - --watch=taskmanager taskmanager-1 http://jobmanager-1:8081 http://jobmanager-2:8081
+      - taskmanager
+      - taskmanager-1
     environment: *flink
     volumes: [*state, "taskmanager-1:/var/lib/surecount"]
     depends_on: *below-flink
@@ -177,7 +181,10 @@ services:
   taskmanager-2:
     <<: [*server, *taskmanager-limits]
     hostname: taskmanager-2
-    command: [taskmanager, taskmanager-2]
+    command:
+      - --watch=taskmanager taskmanager-2 http://jobmanager-1:8081 http://jobmanager-2:8081
+      - taskmanager
+      - taskmanager-2
     environment: *flink
     volumes: [*state, "taskmanager-2:/var/lib/surecount"]
     depends_on: *below-flink
@@ -222,6 +229,7 @@ services:
     hostname: serve
     profiles: [serve]
     init: true # reaps the children of a part that was killed
+    entrypoint: [/opt/surecount/deploy/entrypoint.sh, "--watch=http http://serve:9464/healthz", surecount]
     command:
       - serve
       - shop-compose.toml
@@ -284,6 +292,7 @@ services:
     <<: [*server, *monitoring-limits, *beside-the-jobs]
     hostname: monitor
     profiles: [monitoring]
+    entrypoint: [/opt/surecount/deploy/entrypoint.sh, "--watch=http http://monitor:9464/healthz", surecount]
     command: monitor shop-compose.toml --listen=monitor:9464 ${AUDIT:+--audit=/state/audit}
     volumes: [*state, "monitor:/var/lib/surecount", *pipelines, *password]
     depends_on: *after-password

@@ -14,6 +14,21 @@ spec:
     resource:
       memory: 1g
       cpu: 1
+    # Restart a JobManager that is alive, but out of service. Flink itself replaces such a TaskManager.
+    podTemplate:
+      spec:
+        containers:
+          - name: flink-main-container
+            startupProbe:
+              httpGet: { path: /config, port: 8081 }
+              periodSeconds: 2
+              timeoutSeconds: 2
+              failureThreshold: 900
+            livenessProbe:
+              httpGet: { path: /taskmanagers, port: 8081 } # only a leader can answer it, and a standby asks the leader
+              periodSeconds: 15
+              timeoutSeconds: 10
+              failureThreshold: 8 # longer than a change of the leader
   taskManager:
     resource:
       memory: 3g

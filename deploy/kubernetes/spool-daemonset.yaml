@@ -33,6 +33,14 @@ spec:
               hostPort: 9880
           readinessProbe:
             httpGet: { path: /healthz, port: 9880 }
+          startupProbe:
+            httpGet: { path: /healthz, port: 9880 }
+            failureThreshold: 180 # it reads its folder first
+          livenessProbe:
+            httpGet: { path: /healthz, port: 9880 }
+            periodSeconds: 15
+            timeoutSeconds: 10
+            failureThreshold: 8
           resources:
             requests: { cpu: 100m, memory: 256Mi }
             limits: { cpu: "1", memory: 512Mi }

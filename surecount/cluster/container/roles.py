@@ -30,7 +30,8 @@ zookeeper HOST:PORT      run ZooKeeper
 jobmanager HOST          run a JobManager, which others reach as HOST
 taskmanager HOST         run a TaskManager, which others reach as HOST
 health ROLE ARGUMENT…    check whether a server is in service: see `health --help`
-anything else            run a command with Flink's bin/ in PATH, and FLINK_HOME, FLINK_CONF_DIR, … set"""
+anything else            run a command with Flink's bin/ in PATH, and FLINK_HOME, FLINK_CONF_DIR, … set
+--watch=CHECK ROLE …     also kill the role if it stays out of service; CHECK has the arguments of `health`"""
 
 # Flink's default for kubernetes.flink.conf.dir, where it mounts its configuration.
 _KUBERNETES_CONF = "/opt/flink/conf"
@@ -174,12 +175,13 @@ def _write_conf(layout: Layout, environ: Mapping[str, str], settings: Mapping[st
 def _server_environment(layout: Layout, environ: Mapping[str, str], role: str) -> dict[str, str]:
     scratch = layout.scratch(role)
     client = flink.client_env(layout, find_java())
+    options = [*jvm.QUIET, *jvm.archive_options(role), *jvm.fatal_error_options(layout.lib)]
     return {
         **environ,
         **client,
         "FLINK_BIN_DIR": _bin(""),  # where Flink's scripts look for one another
         "PATH": os.pathsep.join([_bin(""), client["PATH"]]),
-        "JVM_ARGS": shlex.join([*jvm.QUIET, *jvm.archive_options(role), f"-Djava.io.tmpdir={scratch}"]),
+        "JVM_ARGS": shlex.join([*options, f"-Djava.io.tmpdir={scratch}"]),
         "TMPDIR": str(scratch),
         "FLINK_PID_DIR": str(scratch),
     }

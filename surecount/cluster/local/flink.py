@@ -2,7 +2,7 @@
 
 Flink's own start scripts run three JVMs to read the configuration before each process, also at every restart. Here,
 Flink's class ``BashJavaUtils`` derives the memory settings once for each ``up``. The resulting commands are those of
-the scripts, but for ``Loopback.java``.
+the scripts, but for ``Loopback.java`` and ``FatalErrors.java``.
 """
 
 from __future__ import annotations
@@ -288,6 +288,7 @@ def _process(
         "-XX:+IgnoreUnrecognizedVMOptions",
         *jvm.QUIET,
         *jvm.archive_options(jvm.kind_of(name)),
+        *jvm.fatal_error_options(layout.lib),
         *options,
         *_options(layout, _JVM_OPTIONS),
         f"-Djava.io.tmpdir={scratch}",

@@ -25,6 +25,14 @@ CLIENT = "client"
 # Keep warnings about an archive that does not fit out of standard output, which others parse. The JVM starts without
 # it.
 _SILENT = "-Xlog:cds=off,cds+dynamic=off"
+_AGENT = "-javaagent:"
+
+
+def fatal_error_options(lib: Path) -> list[str]:
+    """The JVM options that end a JobManager or TaskManager after a fatal error. ``lib`` has the process's jars."""
+    # The agent is FatalErrors.java. Flink handles an OutOfMemoryError only in some threads: others would die alone.
+    agents = [f"{_AGENT}{jar}" for jar in lib.glob("surecount-flink-*.jar")]
+    return [*agents, "-XX:+ExitOnOutOfMemoryError"]
 
 
 def archive(kind: str) -> Path:
@@ -50,7 +58,8 @@ def kind_of(name: str) -> str:
 
 def with_class_recording(process: ProcessSpec) -> ProcessSpec:
     """Add the JVM option that :func:`dump` needs, which records the loaded classes."""
-    java, *arguments = process.argv
+    # A JVM with an agent writes no archive.
+    java, *arguments = (word for word in process.argv if not word.startswith(_AGENT))
     return replace(process, argv=(java, "-XX:+RecordDynamicDumpInfo", _SILENT, *arguments))
 
 

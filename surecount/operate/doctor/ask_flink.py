@@ -33,6 +33,7 @@ _CLASSPATH = re.compile(r"Classpath: (\S+)\s")
 _JVM = re.compile(r" JVM: (.+)\n")
 _JAVA = re.compile(r" - (\d+)(?:\.\d+)?/")
 _CONNECTOR = re.compile(r"(?:flink-(?:sql-)?connector-kafka|flink-python|surecount-flink|zstd-jni)-[^/:]*\.jar")
+_AGENT = re.compile(r"-javaagent:\S*surecount-flink-")
 _LOGGER = re.compile(r"log4j-core-[^/:]*\.jar")
 # A process logs its versions at its start. A log that was rolled no longer has them.
 _LOG_HEAD_BYTES = 256 << 10
@@ -183,8 +184,9 @@ def _version_of(dist: str) -> str:
 
 def _jobmanager(flink: Flink) -> Installed:
     environment = flink.get("/jobmanager/environment")
-    jvm = environment.get("jvm", {}).get("version", "")
-    return _installed(flink.get("/config")["flink-version"], environment["classpath"], jvm)
+    jvm = environment.get("jvm", {})
+    options = " ".join(jvm.get("options", ()))
+    return _installed(flink.get("/config")["flink-version"], environment["classpath"], jvm.get("version", ""), options)
 
 
 def _java_of(jvm: str) -> int | None:
@@ -214,12 +216,13 @@ def _from_log(log: str) -> Installed:
     if not version or not classpath:
         raise SurecountError("its log was rolled, and no longer has the versions")
     jvms = _JVM.findall(log)
-    return _installed(version[-1], classpath[-1].split(":"), jvms[-1] if jvms else "")
+    options = log.rpartition(f"Classpath: {classpath[-1]}")[0].rpartition("JVM Options:")[2]
+    return _installed(version[-1], classpath[-1].split(":"), jvms[-1] if jvms else "", options)
 
 
-def _installed(version: str, classpath: Iterable[str], jvm: str = "") -> Installed:
+def _installed(version: str, classpath: Iterable[str], jvm: str = "", options: str = "") -> Installed:
     jars = list(classpath)
     connectors, loggers = (
         tuple(sorted({match[0] for entry in jars if (match := kind.search(entry))})) for kind in (_CONNECTOR, _LOGGER)
     )
-    return Installed(version, connectors, _java_of(jvm), loggers)
+    return Installed(version, connectors, _java_of(jvm), loggers, has_agent=_AGENT.search(options) is not None)

@@ -413,6 +413,15 @@ CHECKS: tuple[Check, ...] = (
         costly=True,
     ),
     Check(
+        "fatal_errors",
+        "whether the JobManager and each TaskManager exit after a fatal error",
+        "from Java 24 on, Flink fails to exit (FLINK-36902): the process stays out of service, nothing restarts it, "
+        "and a JobManager keeps its standby from leading",
+        "run Flink on Java 17 or 21, or use surecount's image; on a local stack, `surecount down` and `up`",
+        flink_rules.fatal_errors,
+        costly=True,
+    ),
+    Check(
         "logging_versions",
         "the log4j jars here, at the JobManager and at each TaskManager",
         "an older log4j may have known flaws, and Flink uses it if a lib folder has both",

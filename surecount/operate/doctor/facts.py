@@ -187,13 +187,14 @@ class Installed:
     """A Flink installation.
 
     ``connectors`` are the jars of the Kafka connector, its dependencies and surecount, ``loggers`` those of log4j.
-    ``java`` is the major version, None if unknown.
+    ``java`` is the major version, None if unknown. With ``has_agent``, the JVM runs ``FatalErrors.java``.
     """
 
     flink: str
     connectors: tuple[str, ...]
     java: int | None = None
     loggers: tuple[str, ...] = ()
+    has_agent: bool = False
 
 
 @dataclass(frozen=True)

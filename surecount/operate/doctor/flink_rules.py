@@ -43,6 +43,8 @@ SAFE_TRANSACTIONS = 2
 
 JAVA = 17
 """The Java version for which surecount's jar is compiled."""
+_WITHOUT_SECURITY_MANAGER = 24
+"""From this Java version on, Flink's way to exit throws an exception (FLINK-36902)."""
 # The connector's Kafka client needs zstd-jni, which the connector does not include. surecount-flink extends a class of
 # flink-python, so both have to be in the same folder.
 _NEEDED = (CONNECTOR, OURS, ZSTD, PYTHON)
@@ -169,6 +171,19 @@ def java_versions(facts: Facts) -> Iterator[Finding]:
             yield Finding("unknown", f"Java of {name}: its version is not reported")
         else:
             yield Finding("ok" if found.java >= JAVA else "fail", f"{name} runs on Java {found.java}")
+
+
+def fatal_errors(facts: Facts) -> Iterator[Finding]:
+    """Flink's processes exit after a fatal error."""
+    for name, found in _servers(require(facts.versions)).items():
+        if isinstance(found, Unknown):
+            yield unchecked(found, f"Java of {name}")
+        elif found.java is None:
+            yield Finding("unknown", f"Java of {name}: its version is not reported")
+        elif found.java < _WITHOUT_SECURITY_MANAGER or found.has_agent:
+            yield Finding("ok", f"{name} exits after a fatal error")
+        else:
+            yield Finding("warn", f"{name} runs on Java {found.java}, where Flink does not exit after a fatal error")
 
 
 def jars(facts: Facts) -> Iterator[Finding]:

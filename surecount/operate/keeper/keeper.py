@@ -80,6 +80,8 @@ class Keeper:
         if supervisor is None:
             self._tell("Flink's supervisor has ended")
             self._start_flink()
+        elif self._flink.kill_if_stuck():
+            self._tell("Flink stays out of service, so it is restarted")
         elif jobmanager is not None and self._is_due(jobmanager):
             self._attempt(stopping, (supervisor, jobmanager))
 

@@ -7,9 +7,11 @@ import os
 from contextlib import suppress
 from pathlib import Path
 
+from surecount._util import clock
 from surecount._util.waiting import WaitTimeoutError, wait_until
 from surecount.cluster.flink.client import client_settings
-from surecount.cluster.local import flink, job_settings, ports
+from surecount.cluster.local import flink, job_settings, ports, processes
+from surecount.cluster.local.patience import LOOK_EVERY_S, Patience
 from surecount.cluster.local.spec import JOBMANAGER, SUPERVISOR
 from surecount.cluster.local.stack import Stack, StackRunsError
 from surecount.cluster.local.storage import Storage
@@ -27,6 +29,7 @@ class OwnFlink:
         self._stack = Stack(directory, is_owned=True)
         self._storage = storage
         self._port = 0
+        self._patience, self._next_look_s = Patience(), 0.0
         if self._stack.has_kafka:
             raise SurecountError(
                 f"{self._stack.directory} is the folder of `surecount up`, and --with-job runs a Flink of its own",
@@ -61,6 +64,18 @@ class OwnFlink:
     def is_in_service(self) -> bool:
         """Whether the JobManager answers, and has its TaskManager."""
         return bool(flink.registered_taskmanagers(self.url))
+
+    def kill_if_stuck(self) -> bool:
+        """Kill Flink if it has been out of service for minutes, so that the supervisor restarts it."""
+        if (now_s := clock.monotonic()) < self._next_look_s:
+            return False
+        self._next_look_s = now_s + LOOK_EVERY_S
+        if not self._patience.has_run_out(now_s, is_in_service=self.is_in_service()):
+            return False
+        self._patience = Patience()
+        running = processes.find(self._stack.directory)
+        processes.kill(server.process for server in running if server.main and server.name != SUPERVISOR)
+        return True
 
 
 def _users_settings() -> dict[str, str]:

@@ -197,7 +197,7 @@ def test_a_job_moves_from_jars_in_lib_to_its_own_and_two_versions_run_side_by_si
     assert {"jars", "connector_versions", "checkpoint_retention", "checkpoint_mode", "state_backend"} <= {
         name for name, row in rows.items() if row["state"] == "ok"
     }
-    assert rows["cluster_settings"]["state"] == "warn"
+    assert rows["cluster_settings"]["state"] == rows["fatal_errors"]["state"] == "warn"
     assert "taskmanager.memory.task.off-heap.size is not set" in json.dumps(rows["cluster_settings"])
 
     second_version = version_with(tmp_path / "2", lambda _, content: content.replace(METRIC.encode(), RENAMED.encode()))

@@ -12,6 +12,7 @@ import pytest
 import yaml
 
 from surecount._util.places import PROJECT
+from surecount.cluster.container import health
 from surecount.cluster.local.layout import EXAMPLES
 from surecount.model import config
 from tests.support.commands import run_command
@@ -41,6 +42,17 @@ def test_no_argument_of_a_health_check_has_a_blank() -> None:
     """Podman would split it."""
     checks = [service["healthcheck"]["test"] for service in SERVICES.values() if "healthcheck" in service]
     assert [word for check in checks for word in check if " " in word] == []
+
+
+def test_each_server_of_ours_with_a_health_check_is_watched_and_restarted():
+    with_job = yaml.safe_load((PROJECT / "deploy/with-job/compose.yml").read_text())["services"]["meter"]
+    for service in (with_job, *(SERVICES[name] for name in OURS if "healthcheck" in SERVICES[name])):
+        first = [*service.get("entrypoint", ())[1:], *service["command"]][0]
+        assert first.startswith("--watch=")
+        check = first.removeprefix("--watch=").split()
+        health.parser().parse_args(check)
+        assert service["healthcheck"]["test"][3:][: len(check)] == check
+        assert service["restart"] == "unless-stopped"
 
 
 def test_the_images_user_owns_every_folder_for_a_volume() -> None:

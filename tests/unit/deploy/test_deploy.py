@@ -18,7 +18,7 @@ import yaml
 from surecount._util.places import PROJECT
 from surecount.cli.main import COMMANDS, load
 from surecount.cluster.container import health, roles
-from surecount.cluster.local import kafka
+from surecount.cluster.local import kafka, patience
 from surecount.cluster.local import monitoring as local_monitoring
 from surecount.cluster.local.flink import conf_value
 from surecount.cluster.local.layout import FLINK_CONF, flink_home
@@ -197,7 +197,7 @@ def test_the_health_check_of_a_server_asks_its_own_address(name: str) -> None:
     assert (kind, role, service["hostname"]) == ("CMD", "health", name)
     assert os.access(_in_project(entrypoint), os.X_OK)
     arguments = health.parser().parse_args(words)
-    assert arguments.role == service["command"][0]
+    assert service["command"][:2] == [f"--watch={' '.join(words)}", arguments.role]
     own = {"broker": "address", "zookeeper": "address", "jobmanager": "url", "taskmanager": "name"}[arguments.role]
     address = getattr(arguments, own)
     assert (urlsplit(address).hostname if "//" in address else address.partition(":")[0]) == name
@@ -210,7 +210,7 @@ def test_a_service_is_configured_by_flink_conf_and_its_own_lines(name: str, tmp_
     service = SERVICES[name]
     environ = {**service.get("environment", {}), "SURECOUNT_ROLE_DIR": str(tmp_path)}
     words = [*service.get("entrypoint", [None])[1:], *service["command"]]
-    command = roles.prepare(words, environ)
+    command = roles.prepare([word for word in words if not word.startswith("--watch=")], environ)
     assert Path(command.argv[0]).is_file()
     written = (tmp_path / "conf" / "config.yaml").read_text(encoding="utf-8")
     own = roles.parse_properties(service.get("environment", {}).get("FLINK_PROPERTIES", ""))
@@ -230,7 +230,7 @@ def test_brokers_replicate_and_are_reached_from_inside_and_outside() -> None:
     assert [node.host for node in nodes] == BROKERS
     for node in nodes:
         service = SERVICES[node.host]
-        assert service["command"] == ["broker", str(node.number)]
+        assert service["command"][1:] == ["broker", str(node.number)]
         assert service["ports"] == [f"127.0.0.1:{node.outside_port}:{node.outside_port}"]
         text = kafka.server_properties(node, nodes, Path("data"))
         settings = dict(line.split("=", 1) for line in text.splitlines())
@@ -301,6 +301,19 @@ def test_a_flink_deployment_has_all_of_flink_conf(file: str) -> None:
     for key in ("execution.checkpointing.dir", "execution.checkpointing.savepoint-dir", "high-availability.storageDir"):
         assert settings[key].startswith("file:///state/")
     assert all(isinstance(value, str) for value in settings.values())
+
+
+@pytest.mark.parametrize("file", ["session.yaml", "application.yaml"])
+def test_kubernetes_restarts_a_jobmanager_that_is_out_of_service(file):
+    spec = _load(file)["spec"]
+    [container] = spec["jobManager"]["podTemplate"]["spec"]["containers"]
+    assert container["name"] == spec["podTemplate"]["spec"]["containers"][0]["name"]
+    probe = container["livenessProbe"]
+    assert probe["httpGet"] == {"path": "/taskmanagers", "port": 8081}
+    assert probe["periodSeconds"] * probe["failureThreshold"] == patience.OUTAGE_S
+    assert (
+        container["startupProbe"]["periodSeconds"] * container["startupProbe"]["failureThreshold"] == patience.START_S
+    )
 
 
 def test_the_application_runs_a_job_of_the_project_with_valid_options() -> None:

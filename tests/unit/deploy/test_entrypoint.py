@@ -98,6 +98,14 @@ def test_an_unknown_command_fails_with_an_error(tmp_path: Path) -> None:
     assert "no-such-command" in done.stderr
 
 
+def test_a_server_with_a_wrong_watch_does_not_run_unwatched(tmp_path):
+    environ = {**os.environ, "SURECOUNT_ROLE_DIR": str(tmp_path)}
+    command = [ENTRYPOINT, "--watch=jobmanger", "sleep", "300"]
+    done = subprocess.run(command, env=environ, capture_output=True, text=True, timeout=120, check=False)
+    assert done.returncode == 128 + signal.SIGKILL
+    assert "invalid choice: 'jobmanger'" in done.stderr
+
+
 def test_a_health_check_fails_with_1_and_says_why() -> None:
     command = [ENTRYPOINT, "health", "zookeeper", "127.0.0.1:1"]
     done = subprocess.run(command, capture_output=True, text=True, check=False)

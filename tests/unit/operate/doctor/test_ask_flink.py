@@ -34,3 +34,12 @@ def test_versions_are_of_the_last_start_whose_lines_are_whole() -> None:
     assert _from_log(old + new).connectors == ("flink-python-2.3.1.jar", "surecount-flink-5.jar")
     cut = old + new[: new.index("surecount-flink-5")]
     assert _from_log(cut).connectors == ("flink-python-2.3.0.jar", "surecount-flink-4.jar", "zstd-jni-1.5.6-10.jar")
+
+
+def test_only_the_agent_of_the_last_start_counts():
+    def with_option(option):
+        return start("2.4.0", "surecount-flink-5.jar").replace("Classpath", f"JVM Options:\n {option}\n Classpath")
+
+    ours, another = with_option("-javaagent:/lib/surecount-flink-5.jar"), with_option("-javaagent:/lib/profiler.jar")
+    assert _from_log(another + ours).has_agent
+    assert not _from_log(ours + another).has_agent

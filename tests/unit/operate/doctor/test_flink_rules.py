@@ -31,6 +31,7 @@ from tests.support.healthy_pipeline import (
 
 STOCK = replace(HERE, connectors=())
 WITH_PYTHON = replace(HERE, connectors=("flink-python-2.3.0.jar",))
+WITH_AGENT = replace(HERE, java=25, has_agent=True)
 WITH_CONNECTOR = replace(HERE, connectors=("flink-connector-kafka-4.0.1-2.0.jar",))
 RELEASED = replace(HERE, connectors=tuple(jar.replace(SURECOUNT_JAR, "surecount-flink-4.2.jar") for jar in CONNECTORS))
 
@@ -59,6 +60,8 @@ PROBLEMS: list[tuple[str, str, dict[str, Any], str]] = [
      f"this code needs {SURECOUNT_JAR}, but the lib folder here has surecount-flink-1.jar"),
     ("java_versions", "fail", {"versions": Versions(HERE, PACKAGES, HERE, {"TaskManager t": OLD})},
      "TaskManager t runs on Java 11"),
+    ("fatal_errors", "warn", cluster(replace(HERE, java=25), HERE), "the JobManager runs on Java 25, where Flink"),
+    ("fatal_errors", "warn", cluster(WITH_AGENT, replace(HERE, java=24)), "TaskManager t runs on Java 24"),
     ("broker_versions", "warn", kafka(features={"metadata.version": 21}), "transaction.version 0: below 2"),
     (
         *("jars", "fail", {"versions": Versions(HERE, PACKAGES, HERE, {"TaskManager t": WITHOUT_ZSTD})}),
@@ -106,3 +109,7 @@ def test_a_cluster_needs_no_jar_that_jobs_bring(check: str, servers: tuple[Insta
 def test_an_old_jar_in_lib_is_refused_with_the_steps_that_end_restarts_of_flink() -> None:
     (fix,) = examined("connector_versions", cluster(RELEASED, RELEASED)).mends
     assert "remove surecount-flink-* and the Kafka connector from every lib folder" in fix
+
+
+def test_a_process_exits_after_a_fatal_error_with_the_agent_or_an_older_java():
+    assert examined("fatal_errors", cluster(WITH_AGENT, replace(HERE, java=21))).state == "ok"
