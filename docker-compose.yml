@@ -229,7 +229,7 @@ services:
     hostname: serve
     profiles: [serve]
     init: true # reaps the children of a part that was killed
-    entrypoint: [/opt/surecount/deploy/entrypoint.sh, "--watch=http http://serve:9464/healthz", surecount]
+    entrypoint: [/opt/surecount/deploy/entrypoint.sh, "--watch=http http://serve:9464/livez", surecount]
     command:
       - serve
       - shop-compose.toml
@@ -292,7 +292,7 @@ services:
     <<: [*server, *monitoring-limits, *beside-the-jobs]
     hostname: monitor
     profiles: [monitoring]
-    entrypoint: [/opt/surecount/deploy/entrypoint.sh, "--watch=http http://monitor:9464/healthz", surecount]
+    entrypoint: [/opt/surecount/deploy/entrypoint.sh, "--watch=http http://monitor:9464/livez", surecount]
     command: monitor shop-compose.toml --listen=monitor:9464 ${AUDIT:+--audit=/state/audit}
     volumes: [*state, "monitor:/var/lib/surecount", *pipelines, *password]
     depends_on: *after-password

@@ -4,7 +4,7 @@ services:
   meter:
     build: .
     command:
-      - --watch=http http://localhost:9464/healthz # Docker itself does not restart an unhealthy container
+      - --watch=http http://localhost:9464/livez # Docker itself does not restart an unhealthy container
       - surecount
       - serve
       - /pipelines/meter.toml

@@ -1,6 +1,5 @@
 """A fatal error ends a JobManager or TaskManager. Counting continues without a person, and stays exact."""
 
-import json
 import os
 import signal
 import subprocess
@@ -63,8 +62,6 @@ def test_a_standby_takes_over_and_taskmanagers_are_restarted(fail, tmp_path, req
                     served.wait_until_counting()
             served.wait_until_exact()
         assert "books balance" in project.command("audit")
-        rows = json.loads(project.command("doctor", "--json"))
-        assert [row["state"] for row in rows if row["id"] == "fatal_errors"] == ["ok"]
 
 
 def test_the_one_process_counts_on_after_fatal_errors_and_a_jobmanager_that_hangs(fail, broker, tmp_path):

@@ -51,7 +51,9 @@ def test_each_server_of_ours_with_a_health_check_is_watched_and_restarted():
         assert first.startswith("--watch=")
         check = first.removeprefix("--watch=").split()
         health.parser().parse_args(check)
-        assert service["healthcheck"]["test"][3:][: len(check)] == check
+        # /healthz also fails for a refused file, which no restart cures.
+        reported = [word.replace("/healthz", "/livez") for word in service["healthcheck"]["test"][3:]]
+        assert check == reported[: len(check)]
         assert service["restart"] == "unless-stopped"
 
 
