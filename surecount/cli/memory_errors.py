@@ -37,14 +37,16 @@ def handle_aborts() -> None:
     if any(
         resource.getrlimit(kind)[0] != resource.RLIM_INFINITY for kind in (resource.RLIMIT_AS, resource.RLIMIT_DATA)
     ):
-        ctypes.CDLL(None).signal(signal.SIGABRT, _on_abort)  # a handler of the module `signal` would run too late
+        ctypes.CDLL(None).signal(signal.SIGABRT, _ABORT_HANDLER)  # a handler of the module `signal` would run too late
 
 
-@ctypes.CFUNCTYPE(None, ctypes.c_int, use_errno=True)
 def _on_abort(_number: int) -> None:
     if ctypes.get_errno() == errno.ENOMEM:
         report()
         os._exit(2)
+
+
+_ABORT_HANDLER = ctypes.CFUNCTYPE(None, ctypes.c_int, use_errno=True)(_on_abort)
 
 
 def require_room_for_numpy() -> None:
