@@ -21,7 +21,7 @@ def watch(server: psutil.Process, is_in_service: Callable[[], bool]) -> None:
     """Return when the server has ended, or has been killed."""
     patience = Patience()
     while is_alive(server):
-        if patience.has_run_out(clock.monotonic(), is_in_service=is_in_service()):
+        if patience.has_run_out(is_in_service=is_in_service()):
             print("error: the server stays out of service, so it is killed", file=sys.stderr, flush=True)
             server.kill()  # a process that hangs would not handle SIGTERM
             return

@@ -1,4 +1,4 @@
-"""When a process that is alive, but out of service, has to be restarted. Pure; times are of the monotonic clock."""
+"""When a process that is alive, but out of service, has to be restarted. Pure."""
 
 from __future__ import annotations
 
@@ -13,17 +13,21 @@ START_S = 1800.0
 
 @dataclass
 class Patience:
-    """The outages of one process, from its start on."""
+    """The outages of one process, from its start on.
 
-    _limit_s: float = START_S
-    _failing_since_s: float | None = None
+    It counts looks, and not the time between them: nobody knows what the process did while nobody looked.
+    """
 
-    def has_run_out(self, now_s: float, *, is_in_service: bool) -> bool:
-        """Take note of a look at the process, and return whether it has to be restarted."""
+    _left_s: float = START_S
+
+    def note_service(self) -> None:
+        """Take note that the process is in service."""
+        self._left_s = OUTAGE_S
+
+    def has_run_out(self, *, is_in_service: bool) -> bool:
+        """Take note of a look, one in ``LOOK_EVERY_S``, and return whether the process has to be restarted."""
         if is_in_service:
-            self._limit_s, self._failing_since_s = OUTAGE_S, None
-            return False
-        # From the first failure, not the last success: the whole machine may have been paused in between.
-        if self._failing_since_s is None:
-            self._failing_since_s = now_s
-        return now_s - self._failing_since_s >= self._limit_s
+            self.note_service()
+        else:
+            self._left_s -= LOOK_EVERY_S
+        return self._left_s < 0

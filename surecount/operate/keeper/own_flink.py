@@ -63,14 +63,17 @@ class OwnFlink:
 
     def is_in_service(self) -> bool:
         """Whether the JobManager answers, and has its TaskManager."""
-        return bool(flink.registered_taskmanagers(self.url))
+        if not flink.registered_taskmanagers(self.url):
+            return False
+        self._patience.note_service()  # also before an attempt, during which nobody looks
+        return True
 
     def kill_if_stuck(self) -> bool:
         """Kill Flink if it has been out of service for minutes, so that the supervisor restarts it."""
         if (now_s := clock.monotonic()) < self._next_look_s:
             return False
         self._next_look_s = now_s + LOOK_EVERY_S
-        if not self._patience.has_run_out(now_s, is_in_service=self.is_in_service()):
+        if not self._patience.has_run_out(is_in_service=self.is_in_service()):
             return False
         self._patience = Patience()
         running = processes.find(self._stack.directory)
