@@ -238,3 +238,14 @@ def test_a_topic_that_a_deploy_retires_stays_in_the_restated_bill(simulate, ids)
     owner.edit('["shop.in", "shop.more"]', '["shop.in"]')
     assert "monthly: 1 of 2 rows differs; count +2, amount +405" in owner.command("deploy", "--yes")
     assert january(owner) == 425
+
+
+def test_a_change_that_is_taken_back_leaves_no_doubt(simulate):
+    owner = team(simulate)
+    owner.send(100)
+    owner.skip_to("2025-02-02")
+    for change in (WITH_EU, ('"eu"', '"us"'), ('"us"', '"eu"')):
+        owner.edit(*change)
+        deploy(owner)
+    closed = owner.close()
+    assert (closed["accepted"], closed["totals"]["monthly"]["sum"]) == ([], {"amount": 100})

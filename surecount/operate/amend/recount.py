@@ -515,4 +515,6 @@ def tells_more(journal: Journal, entry: Recount, has_rejects: Callable[[], bool]
         if (earlier.cut.raw, earlier.cut.inputs, earlier.cut.topic_ids, earlier.config, earlier.code) == same:
             for done in earlier.spans:
                 new = [rest for span in new for rest in without(span, done)]
+        elif (earlier.config, earlier.code) != (entry.config, entry.code):  # a change may have been taken back
+            new = list(entry.spans)
     return bool(new) and (bool(moved(journal, entry.cut)) or has_rejects())
