@@ -15,7 +15,7 @@ from tests.simulation.invoices.drift import plans
 from tests.simulation.invoices.drift.actions import ACTIONS
 from tests.simulation.invoices.drift.files import Setup
 from tests.simulation.invoices.drift.life import DriftLife
-from tests.simulation.invoices.running import run_here
+from tests.simulation.invoices.running import History, run_here
 from tests.simulation.invoices.team.model import Use
 from tests.simulation.world import World
 from tests.support.examples import cases_in_ci
@@ -40,6 +40,11 @@ def test_an_ordinary_change_leads_to_the_true_bill(name):
 @pytest.mark.parametrize("seed", range(1, 21))
 def test_mixed_changes_lead_to_the_true_bills(seed):
     assert counts_of(plans.seeded(seed))["invoices"] >= 2
+
+
+def test_without_ids_a_replayed_reject_is_judged_by_the_code_of_each_recount():
+    moments = ("01-08", "field.added", "01-14", "customer.joins", "02-02", "measure.added:forced", "02-03")
+    assert counts_of(History("drift.no_ids.priced", moments))["invoices"] == 1
 
 
 @pytest.mark.release

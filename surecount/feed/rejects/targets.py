@@ -62,7 +62,7 @@ class Targets:
         """Return the topic for a reject, on the pipeline's own cluster; raise LeftOutError if no job reads it."""
         job, topic = reject.header("job"), reject.header("topic")
         if reject.recount is not None:  # the job has counted it, so it would drop the copy, or count it twice
-            raise LeftOutError("a recount has rejected it, so only `surecount deploy` or `recount` counts it again")
+            raise LeftOutError("a recount has rejected it, so only `surecount recount` of its time counts it again")
         if job == self._deduplicating:
             return self._replay
         if job != self._aggregate or topic not in self._aggregated:

@@ -90,12 +90,10 @@ def briefly(ask: Callable[[], None]) -> None:
 def with_counted_past(
     pipeline: Pipeline, directory: Path, flink: str | None, on_note: Callable[[str], object] = lambda _: None
 ) -> tuple[Pipeline, History]:
-    """Read the run ledger if the search for the events of rejects needs it: with deduplication.
+    """Read the run ledger: the state of a reject depends on the rules and the code of earlier runs and recounts.
 
     The pipeline then has its retired topics, which may have the first record of an event. If that fails, say so.
     """
-    if not pipeline.deduplicates:
-        return pipeline, {}
     if pipeline.is_inline:
         pipeline = with_past(pipeline, directory, flink, on_note)
     try:

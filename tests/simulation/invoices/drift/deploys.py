@@ -85,10 +85,12 @@ class Deploys:
         if self.owes_recount:
             # That leaves dismissed rejects as they are, so it takes a recount, too.
             self.follow(*edits.FITTING, also=edits.LENIENT)
-            begin, end = self._usage.billed_until, month_after(self._producers.now)
-            times = ("--from", f"{begin:%F}", "--to", f"{end:%F}")
-            self.pursue(("recount", FILE, *times, "--reason", "dismissed by mistake", "--yes"))
+            self.pursue(self.recount_of_unbilled("dismissed by mistake"))
             self.owes_recount = False
+
+    def recount_of_unbilled(self, reason: str) -> Words:
+        begin, end = self._usage.billed_until, month_after(self._producers.now)
+        return "recount", FILE, "--from", f"{begin:%F}", "--to", f"{end:%F}", "--reason", reason, "--yes"
 
     def pursue(self, words: Words, way: Way = Way.FIX) -> Words:
         """Run a deploy or a recount until it succeeds. Returns its last command line."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Sequence
 
 from tests.simulation.histories.faults import Fault
 from tests.simulation.invoices.advice import FILE
@@ -29,18 +30,18 @@ class Rejects:
         """Let all reported usage count, without waiting for a refusal."""
         self._deploys.pay_debts()
         # Without ids, a later replay would count both records of an event that was sent again.
-        if self._count_usage([_REPLAY]):
+        if self._count_usage([_REPLAY], [self._deploys.recount_of_unbilled("a replay has left them out")]):
             self._terminal.achieve(*DISMISS)
 
     def settle(self, refusal: Refusal) -> None:
         """Do what a refusal for open rejects says."""
         replays = [words for words in refusal.commands("rejects replay") if "--reason" not in words]
-        self._count_usage(replays)
+        self._count_usage(replays, refusal.commands("recount"))
         for words in refusal.commands("rejects dismiss"):
             if self._open_values():
                 self._terminal.achieve(*words)
 
-    def _count_usage(self, replays: list[Words]) -> bool:
+    def _count_usage(self, replays: list[Words], recounts: Sequence[Words]) -> bool:
         """Returns whether an event was sent again."""
         reports = self._producers.reports
         if not (values := self._open_usage()):
@@ -57,7 +58,11 @@ class Rejects:
                 self._terminal.achieve(*words)
             self._terminal.wait_for_jobs()
             values = self._open_usage()
-        # 3. What no rule can read, its producer sends again.
+        # 3. What a recount has rejected, in windows that a `--from` has left, needs another one.
+        for words in recounts if not all(reports[value].can_resend for value in values) else ():
+            self._deploys.pursue(words)
+            values = self._open_usage()
+        # 4. What no rule can read, its producer sends again.
         for value in values:
             if not reports[value].can_resend:
                 raise Fault("usage stays rejected under fitting rules", value)
