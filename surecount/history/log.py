@@ -41,6 +41,7 @@ _LOOKUP_S = 1.0
 # What a client fetches ahead is decompressed in vain when the next range begins.
 _FOR_RANGES = {"queued.min.messages": 20_000, "max.partition.fetch.bytes": 256 << 10}
 _FOR_SAMPLES = {"queued.min.messages": 1, "max.partition.fetch.bytes": 32 << 10}
+_REMOTE_LOOK_UP_S = 30.0
 _SPECS: Any = OffsetSpec
 
 
@@ -125,7 +126,9 @@ class KafkaLog:
 
     def at_time(self, partitions: Iterable[TopicPartition], ms: int) -> Offsets:
         """The first offset with this timestamp or a later one. Partitions without one are left out."""
-        offsets = self._offsets(partitions, _SPECS.for_timestamp(max(0, ms)))
+        # With tiered storage, the broker reads a remote segment of each partition before it answers.
+        asked, spec = [ClientPartition(*partition) for partition in partitions], _SPECS.for_timestamp(max(0, ms))
+        offsets = self._admin.offsets(asked, spec, patience_s=_REMOTE_LOOK_UP_S)
         return {partition: offset for partition, offset in offsets.items() if offset >= 0}
 
     def _offsets(self, partitions: Iterable[TopicPartition], spec: OffsetSpec, *, stable: bool = False) -> Offsets:

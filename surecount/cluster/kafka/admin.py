@@ -399,11 +399,12 @@ class Admin:
 
     @_retried
     def offsets(
-        self, partitions: list[ClientPartition], spec: OffsetSpec, *, committed: bool = False
+        self, partitions: list[ClientPartition], spec: OffsetSpec, *, committed: bool = False, patience_s: float = 0
     ) -> dict[tuple[str, int], int]:
         """The offset of each partition that ``spec`` stands for, such as the latest.
 
         If ``committed``, the latest offset is the last stable offset: where a reader of committed records would stop.
+        A broker gets at least ``patience_s`` for its answer.
         """
         if not partitions:
             return {}
@@ -411,7 +412,7 @@ class Admin:
         def ask() -> dict[tuple[str, int], int] | None:
             brokers = partial(self._client.list_topics, partitions[0].topic, timeout=self._timeout_s)
             is_current = self._is_confirmed() or self._confirm(self._call(brokers))
-            return self._offsets(partitions, spec, committed=committed) if is_current else None
+            return self._offsets(partitions, spec, committed=committed, patience_s=patience_s) if is_current else None
 
         return wait_until(ask, clients.TIMEOUT_S, "every partition to have a leader") or {}
 
@@ -435,18 +436,19 @@ class Admin:
         return True
 
     def _offsets(
-        self, partitions: list[ClientPartition], spec: OffsetSpec, *, committed: bool
+        self, partitions: list[ClientPartition], spec: OffsetSpec, *, committed: bool, patience_s: float = 0
     ) -> dict[tuple[str, int], int] | None:
         """Ask once. Returns None if a partition has no leader at present, or one that does not answer."""
         wanted = dict.fromkeys(partitions, spec)
         level = IsolationLevel.READ_COMMITTED if committed else IsolationLevel.READ_UNCOMMITTED
+        timeout_s = max(self._timeout_s, patience_s)
         futures = self._call(
-            lambda: self._client.list_offsets(wanted, isolation_level=level, request_timeout=self._timeout_s)
+            lambda: self._client.list_offsets(wanted, isolation_level=level, request_timeout=timeout_s)
         )
         found: dict[tuple[str, int], int] = {}
         for p, future in futures.items():
             try:
-                offset = future.result(timeout=2 * self._timeout_s).offset
+                offset = future.result(timeout=2 * timeout_s).offset
                 if offset == OFFSET_INVALID:  # librdkafka drops the error of a request that its leader has not answered
                     raise KafkaException(KafkaError(KafkaError.LEADER_NOT_AVAILABLE))
                 found[p.topic, p.partition] = offset

@@ -4,6 +4,7 @@ The oldest supported Kafka then answers fetches with no records and no error. ``
 tests on another version of Kafka 3, and an empty value on the local stack's own.
 """
 
+import json
 import os
 from collections import Counter
 from contextlib import closing
@@ -30,7 +31,7 @@ from tests.support.aborted_output import (
     wait_for_records,
 )
 from tests.support.brokers import tiered
-from tests.support.commands import run_for, run_json
+from tests.support.commands import run_for
 from tests.support.pipelines import alter, life_of, running_stack, take_checkpoint
 
 pytestmark = pytest.mark.release
@@ -83,7 +84,8 @@ def move_to_remote(run, topic, append):
 def tokens_by_day(run, aggregate):
     run_for(run, "view", "--once")
     tokens = Counter()
-    for row in run_json(run, "query", aggregate, "--from", "2026-01-01", "--to", "2026-01-03")["rows"]:
+    said = run_for(run, "query", aggregate, "--from", "2026-01-01", "--to", "2026-01-03", "--json")
+    for row in json.JSONDecoder().raw_decode(said, said.index("{"))[0]["rows"]:
         tokens[row["start"][:10]] += row["sum"]["tokens"]
     return tokens
 
