@@ -197,8 +197,8 @@ def test_wrong_aliases_are_refused(settings, message):
 @pytest.mark.parametrize(
     ("settings", "part", "chooses_other_records"),
     [
-        ({"sums": [TOKENS]}, "sum tokens", False),
-        ({"key": [{"field": "who", "aliases": ["x"]}]}, "key", False),
+        ({"sums": [TOKENS]}, None, False),
+        ({"key": [{"field": "who", "aliases": ["x"]}]}, None, False),
         ({"event_id": {"field": "id", "aliases": ["x"]}}, "source", False),
         ({"event_time": {"field": "ts", "aliases": ["x"]}}, "event time", True),
         ({"where": [{"field": "env", "equals": "live", "aliases": ["x"]}]}, "source", True),
@@ -208,7 +208,8 @@ def test_an_alias_is_a_rule_that_state_can_take(settings, part, chooses_other_re
     first = {"sums": ["tokens"], "key": ["who"], "event_id": "id", "event_time": {"field": "ts"}}
     first["where"] = [{"field": "env", "equals": "live"}]
     was, now = meter(**first), meter(**first | settings)
-    assert Rules.of(now).since_upgrade(Rules.of(was), "all").names == (part,)
+    # Without a part, the alias only accepts records that were rejected. A replay counts these.
+    assert Rules.of(now).since_upgrade(Rules.of(was), "all").names == ((part,) if part else ())
     before, after = (rules_of(pipeline, pipeline.aggregate_job) for pipeline in (was, now))
     assert not [*misfits.of_changes(before, after)]
     assert (before.counting != after.counting) == chooses_other_records

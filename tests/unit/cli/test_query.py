@@ -116,8 +116,9 @@ def test_a_job_that_does_not_run_is_reported(file, listed, state):
             self.wfile.write(b"HTTP/1.0 200 OK\r\n\r\n" + json.dumps({"jobs": jobs}).encode())
 
     with HTTPServer(("127.0.0.1", 0), Overview) as server:
-        threading.Thread(target=server.handle_request, daemon=True).start()
+        threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
         out, note = query(file, "--json", "--flink", f"http://127.0.0.1:{server.server_port}")
+        server.shutdown()
     assert json.loads(out)["jobs"] == {"shop.aggregate": state}
     assert note == (
         "" if state == "RUNNING" else f"note: the job shop.aggregate is {state}: newer input is not counted\n"

@@ -53,7 +53,7 @@ def facts(entries=(), is_recorded=True, **changes):
         view_gap=None,
         has_rows=True,
         of_gaps=[],
-        rules=PeriodRules(SHOP, history, journal, PERIOD, (), lambda _: None),
+        rules=PeriodRules(SHOP, history, journal, PERIOD, lambda _: None),
         marked={},
         rejects=NO_REJECTS,
         obstacle=lambda _: None,

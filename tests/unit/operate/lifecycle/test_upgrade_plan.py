@@ -198,10 +198,10 @@ def test_the_plan_names_the_recount_that_fills_the_past() -> None:
     assert command(aggregate=[{**a, "max": ["x"]}, b]) == f"surecount recount shop.toml --aggregate a {rest}"
     assert command(aggregate=[a, {**b, "where": where}]) == f"surecount recount shop.toml --aggregate b {rest}"
     assert command(source={**CONTENT["source"], "where": where}) == f"surecount recount shop.toml {rest}"
-    # The records without x were rejected for b, too.
-    for looser in ({**a, "sum": [{"field": "x", "optional": True}]}, {**a, "where": where}):
-        assert command(aggregate=[looser, b]) == f"surecount recount shop.toml {rest}"
-    assert command(aggregate=[b]) == f"surecount recount shop.toml {rest}"
+    # The records without x were rejected for b, too. A replay counts them, so that needs no recount.
+    assert command(aggregate=[{**a, "where": where}, b]) == f"surecount recount shop.toml --aggregate a {rest}"
+    assert command(aggregate=[{**a, "sum": [{"field": "x", "optional": True}]}, b]) is None
+    assert command(aggregate=[b]) is None
     assert command(aggregate=[{**a, "window": "5 min"}]) is None
     assert command(source={**CONTENT["source"], "horizon": "2 h"}) is None
 
