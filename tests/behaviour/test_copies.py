@@ -106,7 +106,10 @@ def test_what_an_earlier_release_has_counted_balances_and_is_refused_until_a_rec
     assert '1 id counts twice in the period: id "a" at shop.in:0:' in refusal and "--accept copies" in refusal
     assert 'id "" at shop.in:0:4 (amount 10) after shop.in:0:3 (amount 1)' in refusal
     [hint] = [part for part in refusal.split("`") if part.startswith("surecount recount")]
-    meter.command("recount", *hint.split()[3:], *REASON)
+    # Today's rules reject the record with the empty id that has counted.
+    assert "--accept takes_out" in meter.refusal("recount", *hint.split()[3:], *REASON)
+    meter.command("recount", *hint.split()[3:], *REASON, "--accept", "takes_out")
+    meter.command("rejects dismiss", "--note", "no id", "--yes")
     closed = meter.close()
     assert (amount(closed), closed["accepted"]) == (100, [])
 

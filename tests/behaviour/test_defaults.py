@@ -235,7 +235,7 @@ def test_the_audit_judges_a_fast_clock_of_the_past_by_the_old_limit(released: Si
 
 
 REACHING = [
-    *[(name,) for name in ("submit", "start", "stop", "savepoint", "doctor", "audit", "serve", "journal", "watch")],
+    *[(name,) for name in ("submit", "start", "stop", "savepoint", "doctor", "audit", "journal", "watch")],
     *[(name,) for name in ("rejects list", "rejects count", "rejects replay", "periods list", "snapshots list")],
     ("upgrade", "--yes"),
     ("rescale", "--parallelism", 2),
@@ -243,10 +243,7 @@ REACHING = [
     ("send", "events.jsonl"),
     ("generate", "--events", 10),
     ("spool run", "--dir", "spooled"),
-    ("view", "--once"),
     ("query", "monthly"),
-    ("audit", "--follow"),
-    ("monitor",),
     ("backup", "backed-up"),
     ("close", *JANUARY, "--name", "jan"),
     ("recount", *JANUARY, "--reason", "a test", "--yes"),
@@ -279,6 +276,9 @@ def test_each_command_names_the_line_that_an_ingest_job_needs(with_ingest: Simul
         check_names_the_line(run, *words)
     with pytest.raises(SurecountError, match=INGEST):
         surecount.Client(run.file, directory=run.stack.directory).stop()
+    # Services take the ingest job from the run ledger.
+    run.command("view", "--once")
+    assert 'check="deployed",pipeline="shop"} 2' in run.command("monitor", "--once")
 
     run.file.write_text(with_line(run.file.read_text(), INGEST))
     run.command("upgrade", "--yes")

@@ -45,11 +45,13 @@ def test_markers_and_adjustments_without_a_journal_are_an_alarm(simulate, ids):
     assert totals["monthly"]["sum"]["amount"] == (30 if ids else 9_030)  # only markers tell what was void
 
 
-def test_a_view_does_not_add_other_topics(simulate):
+def test_a_view_does_not_add_other_topics(simulate, monkeypatch):
     owner = Owner(simulate)
     owner.command("view", "--once")
     owner.edit("[topics]\n", '[topics]\nresults = "shop.results2"\n')
     owner.command("topics", "--apply")
+    owner.command("view", "--once")  # the run ledger has the job's topics
+    monkeypatch.setattr("surecount.cli.view.cluster_if_any", lambda *_: None)
     assert "other topics would be added" in owner.refusal("view", "--once")
 
 

@@ -97,7 +97,7 @@ def test_what_is_taken_out_stays_an_open_reject_until_the_rules_accept_it_again(
     deploy(owner, "--accept", "takes_out")
     assert open_rejects(owner) == 3
     assert owner.ask("audit")["balanced"]
-    assert "only `surecount deploy` or `recount`" in owner.command("rejects replay")
+    assert "only `surecount recount`" in owner.command("rejects replay")
     assert "rejected" in owner.command("explain", "monthly", "--key", "customer=ada", *JANUARY)
     owner.world.advance(25 * 86_400_000)
     owner.send(None, customer="clock", qty=0)

@@ -14,6 +14,7 @@ from surecount.cluster.kafka.reader import NoAnswerError
 from surecount.history.evidence.input.witnesses import Witnesses
 from surecount.history.ledger import history
 from surecount.history.log import KafkaLog, first_records, newest_records
+from surecount.model import config
 from surecount.operate.lifecycle.failing import _Backlog
 from tests.simulation.meter import JANUARY, PIPELINE
 from tests.simulation.owner import NO_IDS, Owner
@@ -93,6 +94,7 @@ def test_a_running_view_outlasts_a_store_that_is_down(simulate):
     owner.send(1)
     owner.skip_to("2025-02-03")
     owner.world.kafka.move_to_remote(DOWN, "shop.results")
+    store = config.Store(store=f"sqlite:///{owner.world.folder}/shop.db")
     pipeline, told, ended = owner.run.pipeline, [], threading.Event()
 
     def repair(line):
@@ -103,7 +105,7 @@ def test_a_running_view_outlasts_a_store_that_is_down(simulate):
         if positions["shop.results", 0].next_offset:
             ended.set()
 
-    with closing(Database(pipeline.name, pipeline.view)) as database:
+    with closing(Database(pipeline.name, store)) as database:
         fill(pipeline, database, Breaker(1, 1), ended, repair, end_after_results)
     assert [line.partition(";")[0] for line in told] == ["no records arrived for 60 s"]
     assert [row["sum"]["amount"] for row in owner.rows()] == [1]

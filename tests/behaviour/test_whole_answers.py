@@ -156,7 +156,7 @@ def test_status_and_backup_fail_without_the_right_to_read_the_journal(owner, mon
 
     owner.void(owner.send(9_000))
     assert owner.status().code == 0
-    monkeypatch.setattr(reading, "_entries", entries)
+    monkeypatch.setattr(reading, "_journal", entries)
 
     status = owner.status()
     assert status.code == 1 and "may not read shop.journal" in " ".join(status.err.split())

@@ -26,13 +26,11 @@ NOT_RUNNING, NO_ANSWER = "not running", "unknown"
 
 
 def as_counted(written: Pipeline, directory: Path, flink: str | None) -> Pipeline:
-    """The pipeline as the job counts that fills the database, or the file's if no ledger answers soon.
-
-    Raises UnavailableError.
-    """
-    found = [written]
+    """The pipeline as the job counts that fills the database, or the file's if no ledger answers soon."""
+    found, generation = [written], written.generation
     if (cluster := cluster_if_any(directory, flink)) is not None:
-        generation = Answers(written).as_of().generation
+        with suppress(SurecountError):  # the question fails, too, but only after it is known to be right
+            generation = Answers(written).as_of().generation
 
         def ask() -> None:
             with suppress(ValueError, KeyError, TypeError):  # another program may have the port by now
