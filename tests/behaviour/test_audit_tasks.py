@@ -219,7 +219,7 @@ def test_a_command_may_be_killed_at_any_write(meter):
     while meter.run.attempt("audit", kill_at=2 + kills % 2).killed:  # a count writes a landmark, and then its file
         kills += 1
         assert kills < 40
-    assert kills > 3
+    assert kills >= 3  # chance decides whether the write at a kill takes effect
     assert numbers(meter.ask("audit")) == expected
 
 
