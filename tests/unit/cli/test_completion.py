@@ -24,7 +24,7 @@ printf '%s\\n' "${COMPREPLY[@]}"
 """
 
 CASES = [
-    ("re", {"rejects", "rescale", "recover", "recount", "rebuild"}),
+    ("re", {"rejects", "remove", "rescale", "recover", "recount", "rebuild"}),
     ("audit shop.toml --b", {"--bounded"}),
     ("rejects list shop.toml --reason mi", {"missing_field", "mistyped_field"}),
 ]
