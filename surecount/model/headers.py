@@ -2,7 +2,7 @@
 
 A job that reads a topic of other producers renames their headers that begin in the same way. ``surecount.x`` becomes
 ``producer.surecount.x``, and that becomes ``producer.producer.surecount.x``
-(``java/src/main/java/surecount/outputs/ReservedHeaders.java``). So in the jobs' output, every header that begins with
+(``java/src/main/java/surecount/records/ReservedHeaders.java``). So in the jobs' output, every header that begins with
 ``surecount.`` is surecount's own.
 """
 

@@ -62,7 +62,7 @@ FAULTS = {
     ),
     "source-recreated": Fault(
         "the source takes the records of a topic that was created again for those that it has read",
-        f"{_JAVA}/source/LastRecord.java",
+        f"{_JAVA}/batches/LastRecord.java",
         "if (record.offset() == offset) {",
         "if (record.offset() == -1) {",
         _LIFECYCLE,

@@ -13,7 +13,7 @@ from surecount.udfs import rows
 @pytest.mark.parametrize(
     ("java", "expected"),
     [
-        ("watermarks/Decoded", {"REJECTS": rows.REJECTS, "END": rows.END}),
+        ("records/DecodedRows", {"REJECTS": rows.REJECTS, "END": rows.END}),
         ("outputs/Results", {"RESULT": rows.RESULT, "CORRECTION": rows.CORRECTION}),
         ("ids/Copies", {"CLEAN": rows.CLEAN, "DUPLICATE": rows.DUPLICATE, "REJECTS": rows.TOO_OLD}),
     ],

@@ -25,7 +25,7 @@ _CAUSE = re.compile(
     r"(?P<topic>\S+) partition (?P<partition>\d+) no longer has the record that the job has read "
     r"at offset (?P<offset>\d+)"
 )
-"""As ``LastRecord.java`` words it. ``tests/real/life/test_snapshot_checks.py`` holds the two together."""
+"""As ``LastRecords.java`` words it. ``tests/real/life/test_snapshot_checks.py`` holds the two together."""
 
 
 def gaps(pasts: Iterable[Past], max_ahead_ms: int) -> Iterator[Gap]:

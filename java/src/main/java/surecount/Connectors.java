@@ -13,6 +13,7 @@ import org.apache.flink.connector.kafka.source.enumerator.initializer.OffsetsIni
 import org.apache.flink.connector.kafka.source.reader.deserializer.KafkaRecordDeserializationSchema;
 import org.apache.flink.kafka.shaded.org.apache.kafka.clients.consumer.OffsetResetStrategy;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.TopicPartition;
+import surecount.base.Internals;
 import surecount.outputs.Written;
 import surecount.sink.RecoveringSink;
 import surecount.source.AnnouncingSource;
@@ -103,7 +104,7 @@ public final class Connectors {
         return hasTransactions ? new RecoveringSink(sink, of(properties)) : sink;
     }
 
-    public static Properties of(Map<String, String> properties) {
+    static Properties of(Map<String, String> properties) {
         Properties of = new Properties();
         of.putAll(properties);
         return of;

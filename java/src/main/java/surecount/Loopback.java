@@ -6,6 +6,7 @@ import java.net.InetAddress;
 import java.net.InetSocketAddress;
 import java.util.Arrays;
 import org.apache.flink.util.NetUtils;
+import surecount.base.Internals;
 
 /**
  * Starts a JobManager or TaskManager of a local stack, so that a server that names only its port listens on loopback.

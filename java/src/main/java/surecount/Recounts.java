@@ -4,7 +4,6 @@ import java.util.HashMap;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
-import java.util.Properties;
 import org.apache.flink.api.connector.sink2.Sink;
 import org.apache.flink.connector.base.DeliveryGuarantee;
 import org.apache.flink.connector.kafka.sink.KafkaSink;
@@ -55,16 +54,10 @@ public final class Recounts {
     /** Creates a sink without transactions. The job finishes only when Kafka has acknowledged all records. */
     public static Sink<byte[][]> sink(Map<String, String> properties, String topic) {
         return KafkaSink.<byte[][]>builder()
-                .setKafkaProducerConfig(of(properties))
+                .setKafkaProducerConfig(Connectors.of(properties))
                 .setDeliveryGuarantee(DeliveryGuarantee.AT_LEAST_ONCE)
                 .setRecordSerializer(new Written(topic, 0))
                 .build();
-    }
-
-    private static Properties of(Map<String, String> properties) {
-        Properties of = new Properties();
-        of.putAll(properties);
-        return of;
     }
 
     /**

@@ -1,8 +1,11 @@
 /**
  * What Flink lets no Python do. {@link surecount.Connectors} and {@link surecount.Recounts} create the sources and
- * sinks. {@link surecount.Internals} is the only way to private parts of Kafka, Flink and Beam.
+ * sinks.
  *
  * <p>A record passes the packages in this order: source, json, batches, workers, watermarks, ids, buckets, outputs,
- * sink. Python names classes by their package: see {@code surecount/datastream}.
+ * sink. They use each other without circles: {@code tests/unit/test_java_packages.py} has their layers.
+ *
+ * <p>Python names classes by their package: see {@code surecount/datastream}. Such a class cannot move, since a rollback
+ * runs the Python code of an earlier release with this jar.
  */
 package surecount;

@@ -15,7 +15,7 @@ import org.apache.flink.streaming.runtime.streamrecord.StreamRecord;
 import org.apache.flink.streaming.util.OneInputStreamOperatorTestHarness;
 import org.apache.flink.util.OutputTag;
 import surecount.batches.RecordBatchEncoder;
-import surecount.batches.RecordBatchLayout;
+import surecount.records.RecordBatchLayout;
 
 /** Helpers for several tests. Bytes are compared as text. */
 public final class Testing {

@@ -5,7 +5,7 @@ import java.util.Collections;
 import java.util.Map;
 import java.util.WeakHashMap;
 import org.apache.flink.streaming.runtime.tasks.StreamTask;
-import surecount.watermarks.PartitionWatermarks;
+import surecount.records.DecodedRows;
 
 /**
  * Decides when a batch ends that is not full. Each batch has a cost in each bucket, so it waits while nobody waits for
@@ -34,7 +34,7 @@ public record BatchSchedule(long shortestMs, long beatMs, long leadMs, long clos
     public static final class Seen {
         private static final Map<StreamTask<?, ?>, Seen> OF_TASKS = Collections.synchronizedMap(new WeakHashMap<>());
 
-        private long watermark = PartitionWatermarks.NONE;
+        private long watermark = DecodedRows.NO_TIME;
         private long atMs;
         private long batchEndedMs = Long.MIN_VALUE;
 
@@ -61,7 +61,7 @@ public record BatchSchedule(long shortestMs, long beatMs, long leadMs, long clos
 
     /** Expects event time to pass like the clock. */
     private long nextClosingMs(Seen seen) {
-        if (seen.watermark == PartitionWatermarks.NONE) {
+        if (seen.watermark == DecodedRows.NO_TIME) {
             return 0;
         }
         long closedUntil = seen.watermark + 1;

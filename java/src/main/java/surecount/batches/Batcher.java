@@ -9,7 +9,8 @@ import org.apache.flink.streaming.api.operators.OneInputStreamOperator;
 import org.apache.flink.streaming.api.watermark.Watermark;
 import org.apache.flink.streaming.runtime.streamrecord.StreamRecord;
 import org.apache.flink.streaming.runtime.watermarkstatus.WatermarkStatus;
-import surecount.source.FoundTopics;
+import surecount.records.FoundTopics;
+import surecount.records.RecordBatchLayout;
 
 /**
  * Gathers several record batches into one larger batch for Python, as one array of bytes. {@code

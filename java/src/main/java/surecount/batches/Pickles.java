@@ -7,6 +7,7 @@ import org.apache.flink.streaming.api.operators.AbstractStreamOperator;
 import org.apache.flink.streaming.api.operators.OneInputStreamOperator;
 import org.apache.flink.streaming.runtime.streamrecord.StreamRecord;
 import surecount.outputs.Outgoing;
+import surecount.records.RecordBatchLayout;
 
 /**
  * Gathers pickled elements into blocks, in which {@code udfs/pickles.py} replaces them by JSON. A block has for each

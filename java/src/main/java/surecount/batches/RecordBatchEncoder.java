@@ -9,10 +9,10 @@ import org.apache.flink.kafka.shaded.org.apache.kafka.common.TopicPartition;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.header.Header;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.header.internals.RecordHeaders;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.record.TimestampType;
-import surecount.Bytes;
+import surecount.base.Bytes;
 import surecount.json.RecordScanner;
-import surecount.outputs.ReservedHeaders;
-import surecount.source.LastRecord;
+import surecount.records.RecordBatchLayout;
+import surecount.records.ReservedHeaders;
 
 /** Encodes consecutive records of a partition as a record batch ({@link RecordBatchLayout}). Its buffers are reused. */
 public final class RecordBatchEncoder {

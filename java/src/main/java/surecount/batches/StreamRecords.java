@@ -7,10 +7,10 @@ import java.util.Map;
 import org.apache.flink.api.common.typeinfo.TypeInformation;
 import org.apache.flink.kafka.shaded.org.apache.kafka.clients.consumer.ConsumerRecord;
 import surecount.json.JsonWriter;
-import surecount.source.RecordBatchingInterceptor;
+import surecount.records.RecordBatchLayout;
 
 /**
- * Puts the elements of a user's stream into record batches ({@link RecordBatchLayout}), as {@link
+ * Puts the elements of a user's stream into record batches ({@link RecordBatchLayout}), as {@code
  * RecordBatchingInterceptor} does with Kafka records. Strings and bytes are values as they are. Rows, tuples and maps
  * become JSON objects.
  */
@@ -26,7 +26,7 @@ public final class StreamRecords<T> extends Gatherer<T> {
 
     /** {@code properties} are those of the interceptor. */
     public StreamRecords(TypeInformation<T> type, Map<String, String> properties) {
-        super(Integer.parseInt(properties.get(RecordBatchingInterceptor.RECORDS_CONFIG)));
+        super(Integer.parseInt(properties.get(EncoderSettings.RECORDS_CONFIG)));
         this.type = type;
         this.properties = new HashMap<>(properties);
     }
@@ -40,7 +40,7 @@ public final class StreamRecords<T> extends Gatherer<T> {
     @Override
     public void open() throws Exception {
         super.open();
-        encoder = RecordBatchingInterceptor.encoder(properties);
+        encoder = EncoderSettings.encoder(properties);
         json = new JsonWriter();
     }
 

@@ -7,6 +7,7 @@ import java.util.Deque;
 import java.util.Map;
 import java.util.WeakHashMap;
 import org.apache.flink.streaming.runtime.tasks.StreamTask;
+import surecount.records.RecordBatchLayout;
 
 /**
  * Keeps the whole values of records while Python decodes them. Python gets their tokens, but rejects are written

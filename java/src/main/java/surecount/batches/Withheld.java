@@ -12,7 +12,8 @@ import org.apache.flink.kafka.shaded.org.apache.kafka.clients.consumer.ConsumerR
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.header.Header;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.header.internals.RecordHeaders;
 import surecount.outputs.Outgoing;
-import surecount.outputs.ReservedHeaders;
+import surecount.records.RecordBatchLayout;
+import surecount.records.ReservedHeaders;
 
 /**
  * The key and the producer's headers of a record, kept in the JVM because they are too large to send to Python.
@@ -25,9 +26,7 @@ import surecount.outputs.ReservedHeaders;
  */
 public final class Withheld {
 
-    public static final String HEADER = "surecount.withheld";
-
-    private static final byte[] HEADER_NAME = HEADER.getBytes(UTF_8);
+    private static final byte[] HEADER_NAME = ReservedHeaders.WITHHELD.getBytes(UTF_8);
     private static final int RECEIPT_BYTES = Integer.BYTES + 2 * Long.BYTES;
 
     private final List<byte[]> parts = new ArrayList<>();
@@ -57,7 +56,7 @@ public final class Withheld {
                 .putLong(id.getLeastSignificantBits())
                 .array();
         RecordHeaders headers = new RecordHeaders();
-        headers.add(HEADER, receipt);
+        headers.add(ReservedHeaders.WITHHELD, receipt);
         own.forEach(headers::add);
         remainder = new ConsumerRecord<>(
                 record.topic(),

@@ -1,5 +1,5 @@
 /**
  * Gathers records into batches, each of which crosses to Python as one array of bytes. {@link
- * surecount.batches.RecordBatchLayout} and {@link surecount.batches.Batcher} describe them.
+ * surecount.records.RecordBatchLayout} and {@link surecount.batches.Batcher} describe them.
  */
 package surecount.batches;

@@ -19,11 +19,11 @@ import org.apache.flink.streaming.runtime.streamrecord.StreamRecord;
 import org.apache.flink.streaming.runtime.tasks.StreamTask;
 import org.apache.flink.streaming.runtime.watermarkstatus.WatermarkStatus;
 import org.apache.flink.types.Row;
-import surecount.JobClassLoader;
+import surecount.base.JobClassLoader;
 import surecount.batches.Batcher;
 import surecount.batches.Deadline;
-import surecount.batches.RecordBatchLayout;
 import surecount.ids.IdSenders;
+import surecount.records.RecordBatchLayout;
 import surecount.watermarks.ClosedWindows;
 import surecount.watermarks.PartitionWatermarks;
 

@@ -6,8 +6,8 @@ import java.util.function.Consumer;
 import org.apache.flink.streaming.api.functions.ProcessFunction;
 import org.apache.flink.types.Row;
 import org.apache.flink.util.Collector;
-import surecount.batches.RecordBatchLayout;
 import surecount.outputs.Outgoing;
+import surecount.records.RecordBatchLayout;
 
 /**
  * Splits the blocks of the deduplication into records. Clean records go to the main output, duplicates and rejects to

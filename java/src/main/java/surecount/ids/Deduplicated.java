@@ -6,7 +6,7 @@ import org.apache.flink.types.Row;
 import org.apache.flink.util.Collector;
 import org.apache.flink.util.OutputTag;
 import surecount.outputs.Outgoing;
-import surecount.watermarks.Decoded;
+import surecount.records.DecodedRows;
 
 /** Routes the rows of inline deduplication: partials for a bucket, blocks of rejects, and {@link DroppedOffsets}. */
 public final class Deduplicated extends ProcessFunction<Row, Row> {
@@ -21,7 +21,7 @@ public final class Deduplicated extends ProcessFunction<Row, Row> {
         int number = (Integer) row.getField(0);
         if (number >= 0) {
             out.collect(row);
-        } else if (number == Decoded.REJECTS) {
+        } else if (number == DecodedRows.REJECTS) {
             Outgoing.rejects((byte[]) row.getField(1), null, reject -> context.output(Outgoing.REJECTS, reject));
         } else {
             context.output(DROPPED, (byte[]) row.getField(1));

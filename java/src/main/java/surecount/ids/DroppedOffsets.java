@@ -9,8 +9,8 @@ import java.util.Map;
 import java.util.StringJoiner;
 import java.util.TreeMap;
 import java.util.function.Consumer;
-import surecount.batches.RecordBatchLayout;
-import surecount.watermarks.PartitionWatermarks;
+import surecount.records.DecodedRows;
+import surecount.records.RecordBatchLayout;
 
 /**
  * The offsets that inline deduplication has read and dropped since the last checkpoint, with two bits for each.
@@ -40,7 +40,7 @@ final class DroppedOffsets {
     private final String run;
     private final Map<Partition, Range> ranges =
             new TreeMap<>(Comparator.comparing(Partition::topic).thenComparing(Partition::number));
-    private long watermark = PartitionWatermarks.NONE;
+    private long watermark = DecodedRows.NO_TIME;
 
     DroppedOffsets(String run) {
         this.run = run;
@@ -115,7 +115,7 @@ final class DroppedOffsets {
 
     private String record(StringJoiner entries, boolean isLast) {
         return "{\"v\":" + VERSION + ",\"run\":\"" + run + "\",\"watermark\":"
-                + (watermark == PartitionWatermarks.NONE ? "null" : Long.toString(watermark))
+                + (watermark == DecodedRows.NO_TIME ? "null" : Long.toString(watermark))
                 + ",\"last\":" + isLast + ",\"ranges\":[" + entries + "]}";
     }
 

@@ -12,9 +12,9 @@ import org.apache.flink.streaming.api.operators.Output;
 import org.apache.flink.streaming.runtime.streamrecord.StreamRecord;
 import org.apache.flink.streaming.runtime.tasks.StreamTask;
 import org.apache.flink.types.Row;
-import surecount.batches.RecordBatchLayout;
 import surecount.batches.WholeValues;
-import surecount.watermarks.PartitionWatermarks;
+import surecount.records.DecodedRows;
+import surecount.records.RecordBatchLayout;
 
 /**
  * Completes the pieces for inline deduplication with what only the JVM has: the digests of values, and the values of
@@ -77,7 +77,7 @@ public final class IdPieces implements Serializable {
             return;
         }
         told = watermark;
-        if (watermark != PartitionWatermarks.NONE) {
+        if (watermark != DecodedRows.NO_TIME) {
             safeFromMs = Math.max(safeFromMs, watermark - keptMs);
         }
         byte[] piece = IdSenders.piece(subtasks, subtask, watermark);

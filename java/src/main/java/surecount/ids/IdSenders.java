@@ -3,11 +3,11 @@ package surecount.ids;
 import java.nio.ByteBuffer;
 import java.util.HashMap;
 import java.util.Map;
-import surecount.batches.RecordBatchLayout;
-import surecount.watermarks.PartitionWatermarks;
+import surecount.records.DecodedRows;
+import surecount.records.RecordBatchLayout;
 
 /**
- * The lowest {@link IdWatermark} of a source's subtasks, as a subtask of inline deduplication has heard it.
+ * The lowest {@code IdWatermark} of a source's subtasks, as a subtask of inline deduplication has heard it.
  *
  * <p>Each sender tells it in a piece of {@link #BYTES}, little-endian: int32 number of senders, int32 number of this one,
  * and int64 watermark. No other piece has that size.
@@ -20,7 +20,7 @@ public final class IdSenders {
     public static final long IGNORED = Long.MAX_VALUE;
 
     private final Map<Integer, Long> ofSenders = new HashMap<>();
-    private long watermark = PartitionWatermarks.NONE;
+    private long watermark = DecodedRows.NO_TIME;
 
     public static byte[] piece(int senders, int sender, long watermark) {
         return RecordBatchLayout.buffer(BYTES).putInt(senders).putInt(sender).putLong(watermark).array();

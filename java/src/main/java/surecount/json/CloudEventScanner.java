@@ -20,8 +20,8 @@ import java.util.List;
 import java.util.Map;
 import java.util.regex.Pattern;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.header.Header;
-import surecount.Bytes;
-import surecount.batches.Withheld;
+import surecount.base.Bytes;
+import surecount.records.ReservedHeaders;
 
 /**
  * Gives a CloudEvent in either mode of Kafka's binding the tokens of its structured form (docs/contracts/fields.md).
@@ -142,7 +142,7 @@ public final class CloudEventScanner implements RecordScanner {
         return isBinary && findBinaryData(value) && areUtf8() ? putBinary(entries, texts) : unread(entries);
     }
 
-    /** Notes the last header of each name. Returns false if the record's own headers are {@link Withheld}. */
+    /** Notes the last header of each name. Returns false if the record's own headers are withheld. */
     private boolean note(Header[] headers) {
         Arrays.fill(attributes, null);
         contentType = null;
@@ -153,7 +153,7 @@ public final class CloudEventScanner implements RecordScanner {
                 attributes[node] = header;
             } else if (name.equals("content-type")) {
                 contentType = header;
-            } else if (name.equals(Withheld.HEADER)) {
+            } else if (name.equals(ReservedHeaders.WITHHELD)) {
                 return false;
             }
         }

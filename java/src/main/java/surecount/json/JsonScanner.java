@@ -2,7 +2,7 @@ package surecount.json;
 
 import java.util.Arrays;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.header.Header;
-import surecount.Bytes;
+import surecount.base.Bytes;
 
 /**
  * Validates a JSON object and finds the members that the pipeline uses, in one pass.

@@ -3,7 +3,7 @@ package surecount.json;
 import java.lang.invoke.MethodHandles;
 import java.lang.invoke.VarHandle;
 import java.nio.ByteOrder;
-import surecount.Bytes;
+import surecount.base.Bytes;
 
 /** Validates JSON strings and removes their escapes. Invalid UTF-8 and lone surrogates are invalid. */
 final class JsonStrings {

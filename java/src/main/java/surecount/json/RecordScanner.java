@@ -1,7 +1,7 @@
 package surecount.json;
 
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.header.Header;
-import surecount.Bytes;
+import surecount.base.Bytes;
 
 /** Finds the tokens of the fields that a pipeline uses in a record. {@link JsonScanner} describes tokens. */
 public interface RecordScanner {

@@ -6,7 +6,7 @@ import org.apache.flink.api.common.typeinfo.PrimitiveArrayTypeInfo;
 import org.apache.flink.api.common.typeinfo.TypeInformation;
 import org.apache.flink.api.java.typeutils.ObjectArrayTypeInfo;
 import org.apache.flink.util.OutputTag;
-import surecount.batches.RecordBatchLayout;
+import surecount.records.RecordBatchLayout;
 
 /**
  * A record for a sink: timestamp (int64), key, value, and then names and values of headers, alternating. All but names

@@ -4,7 +4,7 @@ import java.nio.ByteBuffer;
 import org.apache.flink.streaming.api.functions.ProcessFunction;
 import org.apache.flink.types.Row;
 import org.apache.flink.util.Collector;
-import surecount.batches.RecordBatchLayout;
+import surecount.records.RecordBatchLayout;
 
 /**
  * Splits blocks of results and corrections into records. It gets rows of a kind and a block, whose layout is in {@code

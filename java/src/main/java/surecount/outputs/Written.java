@@ -16,7 +16,8 @@ import org.apache.flink.connector.kafka.lineage.KafkaDatasetFacet;
 import org.apache.flink.connector.kafka.lineage.KafkaDatasetFacetProvider;
 import org.apache.flink.connector.kafka.sink.KafkaRecordSerializationSchema;
 import org.apache.flink.kafka.shaded.org.apache.kafka.clients.producer.ProducerRecord;
-import surecount.batches.RecordBatchLayout;
+import surecount.records.RecordBatchLayout;
+import surecount.records.ReservedHeaders;
 
 /**
  * Converts {@link Outgoing} records to Kafka's, for one topic.

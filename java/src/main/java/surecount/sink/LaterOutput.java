@@ -61,13 +61,13 @@ final class LaterOutput {
         if (!batch.isTransactional()) {
             return true;
         }
-        Outcome.Content content = StoredTopic.contentOf(batch);
-        if (content == Outcome.Content.RECORDS) {
+        StoredTopic.Content content = StoredTopic.contentOf(batch);
+        if (content == StoredTopic.Content.RECORDS) {
             open.putIfAbsent(batch.producerId(), batch.baseOffset());
             return true;
         }
         Long offset = open.remove(batch.producerId());
-        boolean isCommitted = offset != null && content == Outcome.Content.COMMIT;
+        boolean isCommitted = offset != null && content == StoredTopic.Content.COMMIT;
         if (isCommitted && attribution.isLater(batch.producerId(), batch.maxTimestamp())) {
             found = topic.name() + " partition " + partition + ", offset " + offset;
         }

@@ -109,8 +109,8 @@ final class MarkerSearch {
                 return true;
             }
             Outcome.Batch oldest = ofProducer.get(ofProducer.firstKey());
-            int lastEpoch = oldest.content() == Outcome.Content.RECORDS ? epoch : epoch + 1;
-            return oldest.epoch() > lastEpoch || oldest.content() == Outcome.Content.COMMIT;
+            int lastEpoch = oldest.content() == StoredTopic.Content.RECORDS ? epoch : epoch + 1;
+            return oldest.epoch() > lastEpoch || oldest.content() == StoredTopic.Content.COMMIT;
         }
 
         void readEarlier() throws IOException {
@@ -121,11 +121,11 @@ final class MarkerSearch {
 
         private boolean note(RecordBatch batch) {
             bytes += batch.sizeInBytes();
-            Outcome.Content content = batch.producerId() == producerId ? StoredTopic.contentOf(batch) : null;
+            StoredTopic.Content content = batch.producerId() == producerId ? StoredTopic.contentOf(batch) : null;
             // A batch at the edge of a range is read twice.
             if (content != null && !ofProducer.containsKey(batch.baseOffset())) {
                 ofProducer.put(batch.baseOffset(), new Outcome.Batch(batch.producerEpoch(), content));
-                if (content == Outcome.Content.RECORDS && batch.producerEpoch() == epoch) {
+                if (content == StoredTopic.Content.RECORDS && batch.producerEpoch() == epoch) {
                     found.add(number, batch.baseOffset(), batch.lastOffset(), batch.nextOffset() - batch.baseOffset());
                     // Each epoch numbers its records from 0, in each partition.
                     hasFirstRecord |= batch.baseSequence() == 0 && batch.baseOffset() >= first;

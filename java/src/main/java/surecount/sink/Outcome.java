@@ -4,6 +4,7 @@ import java.util.Collection;
 import java.util.Set;
 import org.apache.flink.kafka.shaded.org.apache.kafka.clients.admin.TransactionDescription;
 import org.apache.flink.kafka.shaded.org.apache.kafka.clients.admin.TransactionState;
+import surecount.snapshots.StoredTopic.Content;
 
 /**
  * What became of a transaction in a snapshot, by what Kafka still knows. {@link Outcomes} asks it.
@@ -27,13 +28,6 @@ public enum Outcome {
             Set.of(TransactionState.PREPARE_COMMIT, TransactionState.COMPLETE_COMMIT);
     private static final Set<TransactionState> ABORTS =
             Set.of(TransactionState.PREPARE_ABORT, TransactionState.COMPLETE_ABORT);
-
-    /** What a batch in a topic holds: records, or the marker that ends a transaction. */
-    public enum Content {
-        RECORDS,
-        COMMIT,
-        ABORT
-    }
 
     /** A batch of the transaction's producer. */
     record Batch(int epoch, Content content) {}

@@ -21,8 +21,8 @@ import org.apache.flink.streaming.api.connector.sink2.SupportsPostCommitTopology
 import org.apache.flink.streaming.api.datastream.DataStream;
 import org.apache.flink.streaming.api.lineage.LineageVertex;
 import org.apache.flink.streaming.api.lineage.LineageVertexProvider;
-import surecount.Internals;
-import surecount.JobClassLoader;
+import surecount.base.Internals;
+import surecount.base.JobClassLoader;
 import surecount.outputs.Written;
 
 /** An exactly-once Kafka sink with a {@link GuardedWriter} and a {@link RecoveringCommitter}. */

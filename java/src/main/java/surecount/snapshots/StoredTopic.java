@@ -19,7 +19,6 @@ import org.apache.flink.kafka.shaded.org.apache.kafka.common.errors.UnknownTopic
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.record.ControlRecordType;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.record.Record;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.record.RecordBatch;
-import surecount.sink.Outcome;
 
 /** A topic as the brokers store it, with aborted records and transaction markers. */
 public final class StoredTopic implements AutoCloseable {
@@ -119,18 +118,25 @@ public final class StoredTopic implements AutoCloseable {
         return fetcher.fetch(leaders.get(partition), new TopicPartition(name, partition), offset, FETCH_BYTES);
     }
 
+    /** What a batch in a topic holds: records, or the marker that ends a transaction. */
+    public enum Content {
+        RECORDS,
+        COMMIT,
+        ABORT
+    }
+
     /** Returns what a batch holds. Null for a marker that compaction has emptied. */
-    public static Outcome.Content contentOf(RecordBatch batch) {
+    public static Content contentOf(RecordBatch batch) {
         if (!batch.isControlBatch()) {
-            return Outcome.Content.RECORDS;
+            return Content.RECORDS;
         }
         for (Record marker : batch) {
             ControlRecordType type = ControlRecordType.parse(marker.key());
             if (type == ControlRecordType.COMMIT) {
-                return Outcome.Content.COMMIT;
+                return Content.COMMIT;
             }
             if (type == ControlRecordType.ABORT) {
-                return Outcome.Content.ABORT;
+                return Content.ABORT;
             }
         }
         return null;

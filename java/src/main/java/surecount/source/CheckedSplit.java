@@ -3,6 +3,7 @@ package surecount.source;
 import java.io.IOException;
 import org.apache.flink.connector.kafka.source.split.KafkaPartitionSplit;
 import org.apache.flink.core.io.SimpleVersionedSerializer;
+import surecount.batches.LastRecord;
 import surecount.snapshots.Trailers;
 
 /** A split in a snapshot, with its {@link LastRecord}. Splits without a record read, and those up to 0.5.0, are plain. */

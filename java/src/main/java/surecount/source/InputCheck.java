@@ -19,6 +19,7 @@ import org.apache.flink.kafka.shaded.org.apache.kafka.common.TopicPartition;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.record.RecordBatch;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
+import surecount.batches.LastRecord;
 import surecount.snapshots.BatchFetcher;
 import surecount.snapshots.StoredTopic;
 
@@ -105,7 +106,7 @@ final class InputCheck implements PollLimit.FetchGuard, AutoCloseable {
         try {
             for (RecordBatch batch : fetcher.fetch(leader, partition, offset, 1)) {
                 if (position.last.differsFrom(batch)) {
-                    throw position.last.loss(partition, position.isOfSnapshot);
+                    throw LastRecords.loss(position.last, partition, position.isOfSnapshot);
                 }
                 return true;
             }
@@ -125,7 +126,7 @@ final class InputCheck implements PollLimit.FetchGuard, AutoCloseable {
         }
         try (StoredTopic topic = new StoredTopic(admin.get(), properties, partition.topic())) {
             if (offset > topic.ends().getOrDefault(partition.partition(), Long.MAX_VALUE)) {
-                throw position.last.loss(partition, position.isOfSnapshot);
+                throw LastRecords.loss(position.last, partition, position.isOfSnapshot);
             }
         } catch (IOException e) {
             LOG.info("The end of {} is not known: {}", partition, e.toString());

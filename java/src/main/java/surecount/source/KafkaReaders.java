@@ -28,7 +28,7 @@ import org.apache.flink.kafka.shaded.org.apache.kafka.clients.consumer.OffsetCom
 import org.apache.flink.kafka.shaded.org.apache.kafka.clients.consumer.internals.PollLimit;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.KafkaException;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.TopicPartition;
-import surecount.Internals;
+import surecount.base.Internals;
 
 /**
  * Creates the reader of a Kafka source from the connector's parts, with a {@link PollLimit}, {@link ShortPolls}, an

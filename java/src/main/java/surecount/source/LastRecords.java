@@ -9,8 +9,10 @@ import java.util.function.Function;
 import org.apache.flink.connector.kafka.source.split.KafkaPartitionSplit;
 import org.apache.flink.kafka.shaded.org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.TopicPartition;
+import org.apache.flink.util.FlinkRuntimeException;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
+import surecount.batches.LastRecord;
 import surecount.snapshots.Start;
 import surecount.snapshots.StoredTopic;
 
@@ -71,12 +73,26 @@ final class LastRecords {
             if (offset >= firsts.getOrDefault(split.getPartition(), Long.MAX_VALUE)) {
                 topic.read(split.getPartition(), offset, offset + 1, batch -> {
                     if (split.last.differsFrom(batch)) {
-                        throw split.last.loss(split.getTopicPartition(), true);
+                        throw loss(split.last, split.getTopicPartition(), true);
                     }
                     return false;
                 });
             }
         }
+    }
+
+    /** Says that Kafka no longer has a record. With {@code isCounted}, a checkpoint has it, and the job ends. */
+    static RuntimeException loss(LastRecord last, TopicPartition partition, boolean isCounted) {
+        String found = partition.topic() + " partition " + partition.partition() + " no longer has the record that the job"
+                + " has read at offset " + last.offset()
+                + ": a broker has lost records, or the topic was deleted and recreated";
+        if (!isCounted) {
+            // The connector would take an IllegalStateException of a poll for an empty assignment, and go on.
+            return new FlinkRuntimeException(found + "; the job restarts from its last checkpoint");
+        }
+        return Start.refusal(found + ", so the job would skip the new records that get those offsets; raise `generation`,"
+                + " and `surecount rebuild PIPELINE --reason TEXT` counts what Kafka has now; or start with --accept "
+                + REPLACED + ", and the skipped records are never counted");
     }
 
     void emitted(TopicPartition partition, ConsumerRecord<byte[], byte[]> record) {

@@ -8,7 +8,8 @@ import org.apache.flink.api.common.typeinfo.TypeInformation;
 import org.apache.flink.connector.kafka.source.reader.deserializer.KafkaRecordDeserializationSchema;
 import org.apache.flink.kafka.shaded.org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.flink.util.Collector;
-import surecount.batches.RecordBatchLayout;
+import surecount.records.FoundTopics;
+import surecount.records.RecordBatchLayout;
 
 /** Passes record batches on, and writes the index of the topic into each. */
 public final class RecordBatchSchema implements KafkaRecordDeserializationSchema<byte[]> {

@@ -15,12 +15,11 @@ import org.apache.flink.kafka.shaded.org.apache.kafka.clients.consumer.OffsetAnd
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.TopicPartition;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.config.ConfigException;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.header.Header;
+import surecount.batches.EncoderSettings;
+import surecount.batches.LastRecord;
 import surecount.batches.RecordBatchEncoder;
-import surecount.batches.RecordBatchLayout;
 import surecount.batches.Withheld;
-import surecount.json.CloudEventScanner;
-import surecount.json.JsonScanner;
-import surecount.json.RecordScanner;
+import surecount.records.RecordBatchLayout;
 
 /**
  * Puts the records of each poll into a few record batches, each of which is a single Kafka record to the caller.
@@ -37,32 +36,11 @@ public final class RecordBatchingInterceptor implements ConsumerInterceptor<byte
     /** The layout that the job expects. Any but {@link RecordBatchLayout#VERSION} is refused. */
     static final String LAYOUT_CONFIG = "surecount.record.batch.layout";
 
-    /** The maximum number of records in a record batch. */
-    public static final String RECORDS_CONFIG = "surecount.record.batch.records";
-
-    /** The paths that the pipeline reads in JSON values, for {@code UsedPaths.parse}. Without it, nothing is scanned. */
-    static final String PATHS_CONFIG = "surecount.record.batch.paths";
-
-    /** "true" if a byte order mark may come before the JSON. */
-    static final String LENIENT_CONFIG = "surecount.record.batch.lenient";
-
-    /** The number of bytes before the JSON, which hold the id of a schema. Python checks them. */
-    static final String PREFIX_CONFIG = "surecount.record.batch.prefix";
-
-    /** "true" if records are CloudEvents. {@link CloudEventScanner} has further properties. */
-    static final String CLOUDEVENTS_CONFIG = "surecount.record.batch.cloudevents";
-
-    /** "true" if Python gets values besides their tokens. */
-    static final String VALUES_CONFIG = "surecount.record.batch.values";
-
     /**
      * The topics that producers outside surecount write, separated by semicolons, or "*" for all. Their headers are
      * renamed by {@code ReservedHeaders}.
      */
     static final String FOREIGN_CONFIG = "surecount.record.batch.foreign";
-
-    /** The maximum size of a value for Python, in bytes. Of a larger value, Python gets only the size. */
-    static final String MOST_CONFIG = "surecount.record.batch.most";
 
     /**
      * The maximum size of a record's key and headers for Python, in bytes; above {@link #MAX_BYTES}. Larger ones are
@@ -86,34 +64,12 @@ public final class RecordBatchingInterceptor implements ConsumerInterceptor<byte
             throw new ConfigException(LAYOUT_CONFIG, layout, "this jar makes record batches of layout "
                     + RecordBatchLayout.VERSION + "; use the job and the jar of the same surecount version");
         }
-        maxRecords = Integer.parseInt((String) configs.get(RECORDS_CONFIG));
-        encoder = encoder(configs);
-        maxKeyAndHeaderBytes = limit(configs, KEY_AND_HEADERS_CONFIG);
+        maxRecords = Integer.parseInt((String) configs.get(EncoderSettings.RECORDS_CONFIG));
+        encoder = EncoderSettings.encoder(configs);
+        maxKeyAndHeaderBytes = EncoderSettings.limit(configs, KEY_AND_HEADERS_CONFIG);
         String others = (String) configs.get(FOREIGN_CONFIG);
         foreign = others == null ? Set.of() : new HashSet<>(Arrays.asList(others.split(";")));
         readAhead = ReadAhead.of((String) configs.get(ConsumerConfig.CLIENT_ID_CONFIG));
-    }
-
-    /** Returns the encoder for a consumer's properties. */
-    public static RecordBatchEncoder encoder(Map<String, ?> configs) {
-        boolean sendsValues = "true".equals(configs.get(VALUES_CONFIG));
-        return new RecordBatchEncoder(scanner(configs), sendsValues, limit(configs, MOST_CONFIG));
-    }
-
-    private static RecordScanner scanner(Map<String, ?> configs) {
-        if (!(configs.get(PATHS_CONFIG) instanceof String paths)) {
-            return null;
-        }
-        boolean isLenient = "true".equals(configs.get(LENIENT_CONFIG));
-        if ("true".equals(configs.get(CLOUDEVENTS_CONFIG))) {
-            return new CloudEventScanner(paths, isLenient, configs);
-        }
-        int prefixBytes = configs.get(PREFIX_CONFIG) instanceof String bytes ? Integer.parseInt(bytes) : 0;
-        return new JsonScanner(paths, isLenient, prefixBytes);
-    }
-
-    private static int limit(Map<String, ?> configs, String name) {
-        return configs.get(name) instanceof String bytes ? Integer.parseInt(bytes) : Integer.MAX_VALUE;
     }
 
     @Override

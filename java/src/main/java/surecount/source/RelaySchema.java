@@ -6,9 +6,9 @@ import org.apache.flink.connector.kafka.source.reader.deserializer.KafkaRecordDe
 import org.apache.flink.kafka.shaded.org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.header.Header;
 import org.apache.flink.util.Collector;
-import surecount.batches.RecordBatchLayout;
 import surecount.outputs.Outgoing;
-import surecount.outputs.ReservedHeaders;
+import surecount.records.RecordBatchLayout;
+import surecount.records.ReservedHeaders;
 
 /**
  * Copies records unchanged, and adds a header with their origin: partition, offset, time of the copy in seconds since

@@ -10,7 +10,7 @@ import org.apache.flink.kafka.shaded.org.apache.kafka.clients.consumer.KafkaCons
 import org.apache.flink.kafka.shaded.org.apache.kafka.clients.consumer.OffsetAndMetadata;
 import org.apache.flink.kafka.shaded.org.apache.kafka.clients.consumer.internals.ConsumerDelegate;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.TopicPartition;
-import surecount.Internals;
+import surecount.base.Internals;
 
 /**
  * Shortens the time for which a consumer's poll waits for records. Only the consumer's thread uses it.

@@ -1,7 +1,7 @@
 package surecount.source;
 
 import org.apache.flink.kafka.shaded.org.apache.kafka.clients.consumer.KafkaConsumer;
-import surecount.Internals;
+import surecount.base.Internals;
 
 /**
  * Lets a consumer's fetches wait longer while they bring nothing. Only the consumer's thread uses it.

@@ -6,7 +6,7 @@ import org.apache.flink.api.common.state.MapStateDescriptor;
 import org.apache.flink.api.common.state.OperatorStateStore;
 import org.apache.flink.api.common.typeutils.base.LongSerializer;
 import org.apache.flink.runtime.execution.Environment;
-import surecount.batches.RecordBatchLayout;
+import surecount.records.RecordBatchLayout;
 
 /**
  * Keeps windows closed through a restore, also in buckets that have no row in them. Flink's watermark starts again.

@@ -6,7 +6,7 @@ import org.apache.flink.streaming.api.operators.OneInputStreamOperator;
 import org.apache.flink.streaming.api.watermark.Watermark;
 import org.apache.flink.streaming.runtime.streamrecord.StreamRecord;
 import org.apache.flink.types.Row;
-import surecount.batches.RecordBatchLayout;
+import surecount.records.RecordBatchLayout;
 
 /**
  * Follows the windows step, and reports its {@link ClosingLimit}. Python sends that in a row of the kind {@link #LIMIT},

@@ -20,14 +20,14 @@ import org.apache.flink.streaming.runtime.streamrecord.StreamRecord;
 import org.apache.flink.streaming.runtime.watermarkstatus.WatermarkStatus;
 import org.apache.flink.types.Row;
 import surecount.batches.BatchSchedule;
-import surecount.batches.RecordBatchLayout;
 import surecount.batches.WholeValues;
 import surecount.batches.Withheld;
 import surecount.ids.IdPieces;
-import surecount.ids.IdWatermark;
 import surecount.outputs.Outgoing;
+import surecount.records.DecodedRows;
+import surecount.records.FoundTopics;
+import surecount.records.RecordBatchLayout;
 import surecount.source.Fetches;
-import surecount.source.FoundTopics;
 import surecount.source.Progress;
 import surecount.workers.ChannelWatch;
 import surecount.workers.WaitNote;
@@ -52,9 +52,6 @@ import surecount.workers.WaitNote;
 public final class Decoded extends AbstractStreamOperator<Row> implements OneInputStreamOperator<Row, Row> {
 
     private static final long serialVersionUID = 1L;
-
-    public static final int REJECTS = -1;
-    static final int END = -2;
 
     static final long TICK_MS = 200;
 
@@ -263,13 +260,13 @@ public final class Decoded extends AbstractStreamOperator<Row> implements OneInp
         }
         byte[] bytes = (byte[]) row.getField(1);
         switch (number) {
-            case REJECTS:
+            case DecodedRows.REJECTS:
                 Outgoing.rejects(
                         bytes,
                         (recordBatch, start, size) -> wholes.value(batch, recordBatch, start, size),
                         this::reject);
                 break;
-            case END:
+            case DecodedRows.END:
                 end(RecordBatchLayout.view(bytes));
                 break;
             default:

@@ -6,6 +6,7 @@ import java.util.HashSet;
 import java.util.Map;
 import java.util.Set;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.TopicPartition;
+import surecount.records.DecodedRows;
 
 /**
  * Proposes the watermark of a subtask from the event times of its partitions. {@link SubtaskWatermark} decides. Times
@@ -27,7 +28,7 @@ import org.apache.flink.kafka.shaded.org.apache.kafka.common.TopicPartition;
  */
 public final class PartitionWatermarks {
 
-    public static final long NONE = Long.MIN_VALUE;
+    public static final long NONE = DecodedRows.NO_TIME;
 
     /**
      * How the clock advances the watermark: after {@code afterMs} of silence, and {@code behindMs} behind the event

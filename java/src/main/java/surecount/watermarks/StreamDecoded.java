@@ -15,11 +15,12 @@ import org.apache.flink.streaming.api.watermark.Watermark;
 import org.apache.flink.streaming.runtime.streamrecord.StreamRecord;
 import org.apache.flink.streaming.runtime.watermarkstatus.WatermarkStatus;
 import org.apache.flink.types.Row;
-import surecount.batches.RecordBatchLayout;
 import surecount.batches.WholeValues;
 import surecount.ids.IdPieces;
 import surecount.ids.IdSenders;
 import surecount.outputs.Outgoing;
+import surecount.records.DecodedRows;
+import surecount.records.RecordBatchLayout;
 import surecount.workers.ChannelWatch;
 
 /**
@@ -151,12 +152,12 @@ public final class StreamDecoded extends AbstractStreamOperator<Row> implements 
         byte[] bytes = (byte[]) element.getValue().getField(1);
         if (number >= 0) {
             output.collect(pieces == null ? element : pieces.completed(element, batch));
-        } else if (number == Decoded.REJECTS) {
+        } else if (number == DecodedRows.REJECTS) {
             Outgoing.rejects(
                     bytes,
                     (recordBatch, start, size) -> wholes.value(batch, recordBatch, start, size),
                     reject -> output.collect(Outgoing.REJECTS, new StreamRecord<>(reject)));
-        } else if (number == Decoded.END) {
+        } else if (number == DecodedRows.END) {
             end(RecordBatchLayout.view(bytes));
         }
     }

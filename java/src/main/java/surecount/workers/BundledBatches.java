@@ -6,7 +6,7 @@ import org.apache.flink.streaming.api.functions.python.DataStreamPythonFunctionI
 import org.apache.flink.streaming.api.operators.python.process.AbstractExternalDataStreamPythonFunctionOperator;
 import org.apache.flink.streaming.api.operators.python.process.ExternalPythonProcessOperator;
 import org.apache.flink.streaming.runtime.streamrecord.StreamRecord;
-import surecount.Internals;
+import surecount.base.Internals;
 import surecount.batches.Batcher;
 import surecount.batches.Pace;
 

@@ -8,7 +8,7 @@ import org.apache.flink.streaming.api.operators.python.process.AbstractExternalD
 import org.apache.flink.streaming.api.operators.python.process.ExternalPythonKeyedProcessOperator;
 import org.apache.flink.streaming.runtime.streamrecord.StreamRecord;
 import org.apache.flink.types.Row;
-import surecount.Internals;
+import surecount.base.Internals;
 import surecount.batches.Batcher;
 
 /**

@@ -13,7 +13,7 @@ import org.apache.flink.streaming.runtime.tasks.StreamOperatorWrapper;
 import org.apache.flink.streaming.runtime.tasks.StreamTask;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
-import surecount.Internals;
+import surecount.base.Internals;
 
 /**
  * Fails a task when a channel to one of its Python workers is lost. Beam would let the task or the worker wait forever.

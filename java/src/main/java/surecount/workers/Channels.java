@@ -6,7 +6,7 @@ import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Future;
 import java.util.concurrent.Phaser;
 import java.util.stream.Stream;
-import surecount.Internals;
+import surecount.base.Internals;
 
 /**
  * Tells why a gRPC stream between the TaskManager and a Python worker has ended. Empty while it is open, and before

@@ -4,7 +4,7 @@ import java.util.Collection;
 import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.atomic.AtomicInteger;
-import surecount.Internals;
+import surecount.base.Internals;
 
 /**
  * The TaskManager's end of a Python worker, which the operators of a slot share.

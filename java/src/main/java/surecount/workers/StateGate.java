@@ -1,7 +1,7 @@
 package surecount.workers;
 
 import java.util.concurrent.Callable;
-import surecount.Internals;
+import surecount.base.Internals;
 
 /**
  * Keeps a Python worker from the state of a task that has ended.

@@ -16,6 +16,7 @@ import org.apache.flink.streaming.runtime.watermarkstatus.WatermarkStatus;
 import org.apache.flink.streaming.util.OneInputStreamOperatorTestHarness;
 import org.junit.jupiter.api.Test;
 import surecount.Testing;
+import surecount.records.RecordBatchLayout;
 
 class BatcherTest {
 

@@ -4,6 +4,7 @@ import java.nio.ByteBuffer;
 import java.util.ArrayList;
 import java.util.List;
 import surecount.Testing;
+import surecount.records.RecordBatchLayout;
 
 /** A simple reader of record batches. */
 public record ParsedRecordBatch(int topic, int partition, List<ParsedRecordBatch.One> records, int wholeBytes) {

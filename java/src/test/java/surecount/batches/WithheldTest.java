@@ -14,6 +14,7 @@ import org.apache.flink.kafka.shaded.org.apache.kafka.common.header.Header;
 import org.junit.jupiter.api.Test;
 import surecount.Testing;
 import surecount.outputs.Outgoing;
+import surecount.records.ReservedHeaders;
 
 class WithheldTest {
 
@@ -47,8 +48,8 @@ class WithheldTest {
     @Test
     void pythonGetsOnlyTheReceiptAndTrustedHeaders() {
         assertNull(new Withheld(record("key"), false).remainder().key());
-        assertEquals(List.of(Withheld.HEADER, "surecount.x"), names(new Withheld(record("key"), false)));
-        assertEquals(List.of(Withheld.HEADER), names(new Withheld(record("key"), true)));
+        assertEquals(List.of(ReservedHeaders.WITHHELD, "surecount.x"), names(new Withheld(record("key"), false)));
+        assertEquals(List.of(ReservedHeaders.WITHHELD), names(new Withheld(record("key"), true)));
     }
 
     @Test
@@ -75,7 +76,7 @@ class WithheldTest {
     void aRejectWithoutAValidReceiptStaysAsItIs() {
         rejected(new Withheld(record("key"), false), 100);
         for (byte[] receipt : Arrays.asList(null, new byte[0], new byte[20], new byte[1_000])) {
-            byte[][] forged = {null, null, null, utf8(Withheld.HEADER), receipt};
+            byte[][] forged = {null, null, null, utf8(ReservedHeaders.WITHHELD), receipt};
             assertSame(forged, Withheld.restore(forged, wholes::endingWith));
         }
         byte[][] bare = {null, null, null};

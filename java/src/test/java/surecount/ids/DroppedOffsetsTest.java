@@ -10,7 +10,7 @@ import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import java.util.stream.LongStream;
 import org.junit.jupiter.api.Test;
-import surecount.batches.RecordBatchLayout;
+import surecount.records.RecordBatchLayout;
 
 class DroppedOffsetsTest {
 

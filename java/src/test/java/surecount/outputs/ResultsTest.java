@@ -13,7 +13,7 @@ import org.apache.flink.streaming.api.operators.ProcessOperator;
 import org.apache.flink.types.Row;
 import org.junit.jupiter.api.Test;
 import surecount.Testing;
-import surecount.batches.RecordBatchLayout;
+import surecount.records.RecordBatchLayout;
 
 class ResultsTest {
 

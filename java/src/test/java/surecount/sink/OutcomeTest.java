@@ -13,6 +13,7 @@ import org.apache.flink.kafka.shaded.org.apache.kafka.clients.admin.TransactionS
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
+import surecount.snapshots.StoredTopic;
 
 /**
  * The transaction has epoch 5, unless a case names another.
@@ -63,7 +64,7 @@ class OutcomeTest {
         List<Outcome.Batch> batches = new ArrayList<>();
         for (String batch : written.split(" ")) {
             String[] parts = batch.split(":");
-            batches.add(new Outcome.Batch(Integer.parseInt(parts[1]), Outcome.Content.valueOf(parts[0])));
+            batches.add(new Outcome.Batch(Integer.parseInt(parts[1]), StoredTopic.Content.valueOf(parts[0])));
         }
         assertEquals(expected, Outcome.byPartition(batches, epoch));
     }

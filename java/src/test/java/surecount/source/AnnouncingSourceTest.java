@@ -22,7 +22,7 @@ import org.apache.flink.kafka.shaded.org.apache.kafka.common.TopicPartition;
 import org.junit.jupiter.api.Test;
 import surecount.Testing;
 import surecount.batches.ParsedRecordBatch;
-import surecount.batches.RecordBatchLayout;
+import surecount.records.RecordBatchLayout;
 import surecount.snapshots.Start;
 
 class AnnouncingSourceTest {

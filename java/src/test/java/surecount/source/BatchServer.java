@@ -17,6 +17,7 @@ import org.apache.flink.kafka.shaded.org.apache.kafka.clients.consumer.ConsumerR
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.header.internals.RecordHeaders;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.record.TimestampType;
 import surecount.batches.Batcher;
+import surecount.batches.EncoderSettings;
 import surecount.batches.RecordBatchEncoder;
 
 /**
@@ -40,7 +41,7 @@ public final class BatchServer {
             }
             int rounds = in.readInt();
             List<ConsumerRecord<byte[], byte[]>> records = records(in);
-            RecordBatchEncoder encoder = RecordBatchingInterceptor.encoder(properties);
+            RecordBatchEncoder encoder = EncoderSettings.encoder(properties);
             byte[] batch = {};
             long fastest = Long.MAX_VALUE;
             for (int round = 0; round < rounds; round++) {

@@ -23,6 +23,7 @@ import org.apache.flink.kafka.shaded.org.apache.kafka.common.record.SimpleRecord
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.record.TimestampType;
 import org.apache.flink.runtime.execution.SuppressRestartsException;
 import org.junit.jupiter.api.Test;
+import surecount.batches.LastRecord;
 import surecount.snapshots.Start;
 
 /** What sources add to a snapshot. The connector's serializer stands for the releases up to 0.5.0. */

@@ -13,7 +13,7 @@ import org.junit.jupiter.api.Test;
 import surecount.Testing;
 import surecount.batches.ParsedRecordBatch;
 import surecount.batches.RecordBatchEncoder;
-import surecount.batches.RecordBatchLayout;
+import surecount.records.RecordBatchLayout;
 
 class RecordBatchSchemaTest {
 

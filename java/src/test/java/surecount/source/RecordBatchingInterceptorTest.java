@@ -21,8 +21,9 @@ import org.apache.flink.kafka.shaded.org.apache.kafka.common.config.ConfigExcept
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.header.Header;
 import org.junit.jupiter.api.Test;
 import surecount.Testing;
+import surecount.batches.EncoderSettings;
 import surecount.batches.ParsedRecordBatch;
-import surecount.batches.RecordBatchLayout;
+import surecount.records.RecordBatchLayout;
 
 class RecordBatchingInterceptorTest {
 
@@ -31,7 +32,7 @@ class RecordBatchingInterceptorTest {
         ReadAhead readAhead = ReadAhead.begin("interceptor");
         configs.put(ConsumerConfig.CLIENT_ID_CONFIG, "interceptor");
         configs.put(RecordBatchingInterceptor.LAYOUT_CONFIG, "7");
-        configs.put(RecordBatchingInterceptor.RECORDS_CONFIG, "20");
+        configs.put(EncoderSettings.RECORDS_CONFIG, "20");
         for (int i = 0; i < settings.length; i += 2) {
             configs.put(settings[i], settings[i + 1]);
         }
@@ -161,7 +162,7 @@ class RecordBatchingInterceptorTest {
 
     @Test
     void pythonGetsOnlyTheValuesThatTheScannerDoesNotAccept() {
-        RecordBatchingInterceptor interceptor = interceptor(RecordBatchingInterceptor.PATHS_CONFIG, "root,0.6b6579");
+        RecordBatchingInterceptor interceptor = interceptor(EncoderSettings.PATHS_CONFIG, "root,0.6b6579");
         byte[] broken = utf8("{\"pad\":\"" + "x".repeat(300) + "}");
         List<ConsumerRecord<byte[], byte[]>> polled = List.of(
                 Testing.record(1, json(1, 1000)), Testing.record(2, null), Testing.record(3, broken),
@@ -182,7 +183,7 @@ class RecordBatchingInterceptorTest {
         List<ConsumerRecord<byte[], byte[]>> other = List.of(
                 Testing.record(1, json(1, 300)), Testing.record(2, utf8("y".repeat(2000))));
         RecordBatchingInterceptor ofIngest = interceptor(
-                RecordBatchingInterceptor.PATHS_CONFIG, "root,0.6b6579", RecordBatchingInterceptor.VALUES_CONFIG, "true");
+                EncoderSettings.PATHS_CONFIG, "root,0.6b6579", EncoderSettings.VALUES_CONFIG, "true");
         List<ParsedRecordBatch> whole = recordBatches(ofIngest, other);
         assertEquals(0, whole.get(0).wholeBytes());
         assertEquals(expected(other), records(whole));
@@ -192,10 +193,10 @@ class RecordBatchingInterceptorTest {
     void pythonGetsOnlyTheSizeOfAValueThatIsTooLarge() {
         for (String fields : new String[] {null, "root,0.6b6579"}) {
             RecordBatchingInterceptor interceptor = fields == null
-                    ? interceptor(RecordBatchingInterceptor.MOST_CONFIG, "2000")
+                    ? interceptor(EncoderSettings.MOST_CONFIG, "2000")
                     : interceptor(
-                            RecordBatchingInterceptor.MOST_CONFIG, "2000",
-                            RecordBatchingInterceptor.PATHS_CONFIG, fields);
+                            EncoderSettings.MOST_CONFIG, "2000",
+                            EncoderSettings.PATHS_CONFIG, fields);
             List<ConsumerRecord<byte[], byte[]>> polled = List.of(
                     Testing.record(1, utf8("a".repeat(2000))), Testing.record(2, json(2, 3000)), Testing.record(3, null));
             List<ParsedRecordBatch> recordBatches = recordBatches(interceptor, polled);

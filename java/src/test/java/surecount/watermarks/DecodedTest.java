@@ -34,6 +34,7 @@ import surecount.Testing;
 import surecount.batches.RecordBatchEncoder;
 import surecount.batches.WholeValues;
 import surecount.outputs.Outgoing;
+import surecount.records.DecodedRows;
 import surecount.source.FakeConsumer;
 import surecount.source.Progress;
 
@@ -66,7 +67,7 @@ class DecodedTest {
         List<Object> parts = new ArrayList<>(List.of(batch++, entries.length / 4));
         parts.addAll(Arrays.asList(entries));
         parts.add(entries.length / 4);
-        harness.processElement(Row.of(Decoded.END, bytes(parts.toArray())), 0);
+        harness.processElement(Row.of(DecodedRows.END, bytes(parts.toArray())), 0);
     }
 
     private static void pass(OneInputStreamOperatorTestHarness<Row, Row> harness, long ms, FakeConsumer consumer)
@@ -88,7 +89,7 @@ class DecodedTest {
             end(harness);
             wholes.put(1, new byte[][] {recordBatch});
             harness.processElement(piece, 0);
-            harness.processElement(Row.of(Decoded.REJECTS, bytes("SCRJ", 7, 1, 0, 1, 5, 2, 1, "k", -1)), 0);
+            harness.processElement(Row.of(DecodedRows.REJECTS, bytes("SCRJ", 7, 1, 0, 1, 5, 2, 1, "k", -1)), 0);
             assertEquals(List.of(piece), sent(harness));
             assertEquals(List.of(Arrays.asList(null, "k", "whole")), side(harness, Outgoing.REJECTS));
             end(harness);

@@ -34,7 +34,7 @@ import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
-import surecount.Internals;
+import surecount.base.Internals;
 
 /** Beam's real services on a loopback server. The test is their worker. */
 class ChannelsTest {

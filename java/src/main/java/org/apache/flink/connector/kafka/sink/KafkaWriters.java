@@ -10,7 +10,7 @@ import org.apache.flink.kafka.shaded.org.apache.kafka.clients.admin.AdminClient;
 import org.apache.flink.kafka.shaded.org.apache.kafka.clients.producer.Callback;
 import org.apache.flink.kafka.shaded.org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.flink.kafka.shaded.org.apache.kafka.clients.producer.RecordMetadata;
-import surecount.Internals;
+import surecount.base.Internals;
 import surecount.sink.ReservedIds;
 
 /**

@@ -14,7 +14,7 @@ import org.apache.flink.kafka.shaded.org.apache.kafka.common.utils.LogContext;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.utils.Time;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
-import surecount.Internals;
+import surecount.base.Internals;
 
 /**
  * Ends a consumer's poll at a number of decompressed bytes. Kafka limits a poll by records, and a fetch by compressed

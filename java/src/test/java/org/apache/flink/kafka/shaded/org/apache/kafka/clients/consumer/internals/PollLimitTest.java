@@ -24,7 +24,7 @@ import org.apache.flink.kafka.shaded.org.apache.kafka.common.serialization.ByteA
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.utils.BufferSupplier;
 import org.junit.jupiter.api.Test;
 import org.slf4j.LoggerFactory;
-import surecount.Internals;
+import surecount.base.Internals;
 
 /**
  * Puts fetched records into a real consumer.

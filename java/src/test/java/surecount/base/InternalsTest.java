@@ -1,4 +1,4 @@
-package surecount;
+package surecount.base;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;

@@ -1,12 +1,11 @@
-package surecount.batches;
+package surecount.records;
 
 import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
-import surecount.source.RecordBatchingInterceptor;
 
 /**
- * The layout of a record batch: consecutive records of a partition as one array of bytes. {@link RecordBatchEncoder}
- * makes record batches, {@link Batcher} gathers them, and {@code surecount/engine/fields/record_batches.py} reads them.
+ * The layout of a record batch: consecutive records of a partition as one array of bytes. {@code RecordBatchEncoder}
+ * makes record batches, {@code Batcher} gathers them, and {@code surecount/engine/fields/record_batches.py} reads them.
  * They are not the record batches in which Kafka stores records. Numbers are little-endian.
  *
  * <pre>
@@ -29,7 +28,7 @@ import surecount.source.RecordBatchingInterceptor;
  *   <li>The headers, name and value alternating.
  *   <li>The kind and length of each token, record by record ({@code JsonScanner}). Empty if the job does not read JSON.
  *   <li>The texts of the tokens.
- *   <li>What stays in the JVM: all values if part 2 lacks any, then a very large key and headers ({@link Withheld}).
+ *   <li>What stays in the JVM: all values if part 2 lacks any, then a very large key and headers ({@code Withheld}).
  * </ol>
  */
 public final class RecordBatchLayout {
@@ -37,14 +36,14 @@ public final class RecordBatchLayout {
     public static final int VERSION = 7;
 
     /** "SCPK". */
-    static final int MAGIC = 0x4B504353;
+    public static final int MAGIC = 0x4B504353;
 
     public static final int TOPIC_AT = 8;
-    static final int PARTITION_AT = 12;
-    static final int RECORDS_AT = 16;
-    static final int LENGTHS_AT = 20;
-    static final int PARTS = 8;
-    static final int HEAD_BYTES = LENGTHS_AT + PARTS * Integer.BYTES;
+    public static final int PARTITION_AT = 12;
+    public static final int RECORDS_AT = 16;
+    public static final int LENGTHS_AT = 20;
+    public static final int PARTS = 8;
+    public static final int HEAD_BYTES = LENGTHS_AT + PARTS * Integer.BYTES;
     public static final int ENTRY_BYTES = 32;
     public static final int HEADER_ENTRY_BYTES = 8;
 
@@ -58,7 +57,7 @@ public final class RecordBatchLayout {
     }
 
     /** Returns a buffer for a record batch whose parts have these lengths, with its head. The topic is set later. */
-    static ByteBuffer begin(int partition, int records, long[] lengths) {
+    public static ByteBuffer begin(int partition, int records, long[] lengths) {
         long size = HEAD_BYTES;
         for (long length : lengths) {
             size += length;
@@ -75,7 +74,7 @@ public final class RecordBatchLayout {
     public static String fault(byte[] bytes) {
         if (bytes == null || bytes.length < HEAD_BYTES || view(bytes).getInt(0) != MAGIC) {
             return "expected record batches, but got raw records: the consumer lacks the interceptor "
-                    + RecordBatchingInterceptor.class.getName();
+                    + "surecount.source.RecordBatchingInterceptor";
         }
         int layout = view(bytes).getInt(4);
         return layout == VERSION ? null : "expected record batches of layout " + VERSION + ", but got layout " + layout;

@@ -1,4 +1,4 @@
-package surecount;
+package surecount.base;
 
 import java.lang.invoke.MethodHandles;
 import java.lang.invoke.VarHandle;

@@ -1,4 +1,4 @@
-package surecount.outputs;
+package surecount.records;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 

@@ -1,4 +1,4 @@
-package surecount.source;
+package surecount.records;
 
 import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
@@ -8,7 +8,6 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.stream.Collectors;
-import surecount.batches.RecordBatchLayout;
 
 /**
  * Numbers the topics that sources find by a pattern. Record batches refer to their topic by a number.
@@ -23,7 +22,7 @@ public final class FoundTopics {
 
     private FoundTopics() {}
 
-    static synchronized int number(String topic) {
+    public static synchronized int number(String topic) {
         return NUMBERS.computeIfAbsent(topic, name -> {
             NAMES.add(name);
             return -NAMES.size();

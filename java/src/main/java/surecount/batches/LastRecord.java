@@ -1,18 +1,14 @@
-package surecount.source;
+package surecount.batches;
 
 import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
 import java.util.zip.CRC32;
 import java.util.zip.CRC32C;
 import org.apache.flink.kafka.shaded.org.apache.kafka.clients.consumer.ConsumerRecord;
-import org.apache.flink.kafka.shaded.org.apache.kafka.common.TopicPartition;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.header.Header;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.record.Record;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.record.RecordBatch;
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.utils.BufferSupplier;
-import org.apache.flink.util.FlinkRuntimeException;
-import surecount.batches.RecordBatchEncoder;
-import surecount.snapshots.Start;
 
 /** The offset and a digest of the last record that a source has read of a partition. The digest has 64 bits. */
 public record LastRecord(long offset, long digest) {
@@ -27,7 +23,7 @@ public record LastRecord(long offset, long digest) {
     }
 
     /** Returns whether the first batch that Kafka has from this offset on shows another record there. */
-    boolean differsFrom(RecordBatch batch) {
+    public boolean differsFrom(RecordBatch batch) {
         try (BufferSupplier buffers = BufferSupplier.create();
                 var records = batch.streamingIterator(buffers)) {
             while (records.hasNext()) {
@@ -38,19 +34,6 @@ public record LastRecord(long offset, long digest) {
             }
         }
         return false; // compaction has removed it
-    }
-
-    /** Says that Kafka no longer has this record. With {@code isCounted}, a checkpoint has it, and the job ends. */
-    RuntimeException loss(TopicPartition partition, boolean isCounted) {
-        String found = partition.topic() + " partition " + partition.partition() + " no longer has the record that the job"
-                + " has read at offset " + offset + ": a broker has lost records, or the topic was deleted and recreated";
-        if (!isCounted) {
-            // The connector would take an IllegalStateException of a poll for an empty assignment, and go on.
-            return new FlinkRuntimeException(found + "; the job restarts from its last checkpoint");
-        }
-        return Start.refusal(found + ", so the job would skip the new records that get those offsets; raise `generation`,"
-                + " and `surecount rebuild PIPELINE --reason TEXT` counts what Kafka has now; or start with --accept "
-                + LastRecords.REPLACED + ", and the skipped records are never counted");
     }
 
     private static ByteBuffer wrap(byte[] bytes) {

@@ -1,4 +1,4 @@
-package surecount;
+package surecount.base;
 
 import java.io.IOException;
 import java.io.InputStream;
@@ -217,7 +217,7 @@ public final class Internals {
 
     private static Map<String, List<Part>> read() {
         Map<String, List<Part>> sections = new HashMap<>();
-        try (InputStream file = Internals.class.getResourceAsStream("private_parts.txt")) {
+        try (InputStream file = Internals.class.getResourceAsStream("/surecount/private_parts.txt")) {
             List<Part> parts = null;
             // An indented line continues the one before it.
             String text = new String(file.readAllBytes(), StandardCharsets.UTF_8).replaceAll("\\R +", " ");

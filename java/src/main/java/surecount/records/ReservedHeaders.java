@@ -1,4 +1,4 @@
-package surecount.outputs;
+package surecount.records;
 
 /**
  * Renames a producer's headers whose names begin with {@code surecount.}, which is reserved for surecount's own.
@@ -10,6 +10,9 @@ public final class ReservedHeaders {
 
     private static final String PREFIX = "producer.";
     public static final String RESERVED = "surecount.";
+
+    /** Stands for a record's key and headers, which have stayed in the JVM ({@code Withheld}). */
+    public static final String WITHHELD = RESERVED + "withheld";
 
     private ReservedHeaders() {}
 

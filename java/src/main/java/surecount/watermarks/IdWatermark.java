@@ -1,18 +1,15 @@
-package surecount.ids;
+package surecount.watermarks;
 
 import org.apache.flink.kafka.shaded.org.apache.kafka.common.TopicPartition;
 import org.apache.flink.runtime.execution.Environment;
+import surecount.ids.IdSenders;
 import surecount.source.Progress;
-import surecount.watermarks.PartitionWatermarks;
-import surecount.watermarks.Peers;
-import surecount.watermarks.SubtaskWatermark;
-import surecount.watermarks.Watermarks;
 
 /**
  * The watermark by which inline deduplication forgets ids. It is a second {@link SubtaskWatermark}, without the clock:
  * after a long silence, that would put the records of a backlog beyond the horizon.
  */
-public final class IdWatermark implements AutoCloseable {
+final class IdWatermark implements AutoCloseable {
 
     private final PartitionWatermarks partitions;
     private final Progress progress;

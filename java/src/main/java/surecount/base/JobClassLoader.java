@@ -1,4 +1,4 @@
-package surecount;
+package surecount.base;
 
 import java.util.concurrent.TimeUnit;
 import org.apache.flink.util.UserCodeClassLoader;

@@ -1,0 +1,4 @@
+/**
+ * Helpers for all packages. {@link surecount.base.Internals} is the only way to private parts of Kafka, Flink and Beam.
+ */
+package surecount.base;
