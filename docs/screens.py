@@ -26,7 +26,7 @@ from surecount.cluster.kafka import security
 from surecount.cluster.local.spec import role_of
 from surecount.cluster.local.status import ProcessStatus, StackStatus
 from surecount.engine.fields import times
-from surecount.feed.rejects.reading import Reject
+from surecount.fates.rejects.reading import Reject
 from surecount.model import config
 from surecount.operate.doctor.checks import CHECKS
 from surecount.operate.doctor.findings import examine

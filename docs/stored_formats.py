@@ -75,7 +75,7 @@ FORMATS = (
     Format("position of a spool", f"{_MEMBER} in its commit's metadata", "cluster.kafka.spool_positions"),
     Format("position of `send`", f"{_MEMBER} in its commit's metadata", "feed.send.lines"),
     Format("files that `send` has sent", f"{_MEMBER} in each note", "feed.send.sent_files"),
-    Format("position of a replay", f"{_MEMBER} in its commit's metadata", "feed.rejects.replay"),
+    Format("position of a replay", f"{_MEMBER} in its commit's metadata", "fates.rejects.replay"),
     Format("`stack.json` of a local stack", _MEMBER, "cluster.local.spec", "VERSION"),
     Format("`state.json` of a local stack", _MEMBER, "cluster.local.spec", "_OBSERVED_VERSION"),
 )

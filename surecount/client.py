@@ -22,7 +22,7 @@ from surecount.errors import SurecountError
 if TYPE_CHECKING:
     from surecount.answers.view.answers import Answer
     from surecount.audit.books.report import Report
-    from surecount.feed.rejects.open_items import Item, Selection
+    from surecount.fates.rejects.open_items import Item, Selection
     from surecount.feed.send.send import Summary
     from surecount.history.periods.statement import Checked
     from surecount.model import config
@@ -261,7 +261,7 @@ class Client:
         until: str | datetime | None = None,
     ) -> list[dict[str, Any]]:
         """List the open rejects, the newest last, each with its reason, origin, key, value and state."""
-        from surecount.feed.rejects import listing
+        from surecount.fates.rejects import listing
 
         if limit is not None and limit < 1:
             raise SurecountError(f"limit = {limit}: out of range", "choose 1 or more")
@@ -278,7 +278,7 @@ class Client:
         until: str | datetime | None = None,
     ) -> dict[str | None, int]:
         """Count the open rejects by reason, or by the field ``by``. Records without that field are under None."""
-        from surecount.feed.rejects import listing
+        from surecount.fates.rejects import listing
 
         pipeline, items = self._reject_items((), since, until)
         counts = listing.count(pipeline, items, with_settled=with_settled, by=by)
@@ -297,7 +297,7 @@ class Client:
         until: str | datetime | None = None,
     ) -> dict[str, Any]:
         """Write open rejects off, without a question. Returns what ``surecount rejects dismiss --json`` prints."""
-        from surecount.feed.rejects.dismiss import dismiss, outcome
+        from surecount.fates.rejects.dismiss import dismiss, outcome
         from surecount.operate.lifecycle.clusters import with_counted_past
 
         selection = self._reject_selection(reason, since, until)
@@ -316,7 +316,7 @@ class Client:
         ``forgotten`` decides on rejects of which Kafka no longer knows whether they were replayed. If it withholds
         rejects that it cannot check, it sends the others, and then raises SurecountError.
         """
-        from surecount.feed.rejects.replay import replay
+        from surecount.fates.rejects.replay import replay
         from surecount.operate.lifecycle.clusters import with_counted_past
 
         if forgotten not in ("skip", "send", None):
@@ -661,7 +661,7 @@ class Client:
     def _reject_selection(
         self, reason: str | Collection[str], since: str | datetime | None, until: str | datetime | None
     ) -> Selection:
-        from surecount.feed.rejects.open_items import Selection
+        from surecount.fates.rejects.open_items import Selection
         from surecount.history.periods.bounds import optional_range
 
         between = optional_range(self._opened, _optional_text(since), _optional_text(until), None)
@@ -670,7 +670,7 @@ class Client:
     def _reject_items(
         self, reason: str | Collection[str], since: str | datetime | None, until: str | datetime | None
     ) -> tuple[config.Pipeline, Iterator[Item]]:
-        from surecount.feed.rejects.listing import items_of
+        from surecount.fates.rejects.listing import items_of
         from surecount.operate.lifecycle.clusters import with_counted_past
 
         selection = self._reject_selection(reason, since, until)

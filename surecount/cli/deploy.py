@@ -17,7 +17,7 @@ from surecount.cli.rebuild import RebuildTerminal, outcome_lines
 from surecount.cli.recount import RecountTerminal, signed
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY
 from surecount.errors import SurecountError
-from surecount.feed.rejects.replay import Summary
+from surecount.fates.rejects.replay import Summary
 from surecount.history.evidence.rules import AGGREGATE
 from surecount.model.spec import MAX_EVENT_TIME_MS
 from surecount.operate.amend.recount_plan import Plan

@@ -13,7 +13,7 @@ from surecount.audit.count.state import Status, status_of
 from surecount.cluster.flink.rest import Flink
 from surecount.engine.fields import times
 from surecount.errors import SurecountError
-from surecount.feed.rejects.tally import Tally
+from surecount.fates.rejects.tally import Tally
 from surecount.history.generations import own_folder
 from surecount.model.config import Pipeline
 from surecount.operate.doctor import CHECKS, gather

@@ -34,11 +34,11 @@ from surecount.cli.notes import print_warning
 from surecount.cluster.flink.code import check_decode
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY
 from surecount.errors import SurecountError
-from surecount.feed.rejects import dismiss as dismissing
-from surecount.feed.rejects import listing, reading
-from surecount.feed.rejects import replay as replaying
-from surecount.feed.rejects.field_texts import documents_of
-from surecount.feed.rejects.open_items import Item, Selection
+from surecount.fates.rejects import dismiss as dismissing
+from surecount.fates.rejects import listing, reading
+from surecount.fates.rejects import replay as replaying
+from surecount.fates.rejects.field_texts import documents_of
+from surecount.fates.rejects.open_items import Item, Selection
 from surecount.history.journal.entries import Dismiss
 from surecount.history.periods.bounds import optional_range
 from surecount.model import config

@@ -17,7 +17,7 @@ from surecount.cluster.flink.rest import Flink
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY, Stack
 from surecount.cluster.local.status import StackStatus
 from surecount.errors import UNCHECKED, SurecountError
-from surecount.feed.rejects.tally import Tally
+from surecount.fates.rejects.tally import Tally
 from surecount.operate.doctor import health, lost_state, open_rejects
 from surecount.operate.doctor.ask_kafka import or_unknown
 from surecount.operate.doctor.facts import Broken, Unknown

@@ -24,7 +24,7 @@ from surecount.cluster.kafka import clients, topics
 from surecount.cluster.local.flink import quickly_compiled
 from surecount.cluster.local.stack import Stack
 from surecount.errors import SurecountError
-from surecount.feed.rejects.reading import Reject as StoredReject
+from surecount.fates.rejects.reading import Reject as StoredReject
 from surecount.history.dropped import DIFFERING, DUPLICATE, DroppedList
 from surecount.history.log import KafkaLog
 from surecount.history.partitions import Partitions, between

@@ -6,7 +6,7 @@ import pytest
 
 from surecount._util.waiting import wait_until
 from surecount.errors import SurecountError
-from surecount.feed.rejects.reading import no_progress
+from surecount.fates.rejects.reading import no_progress
 from surecount.history.journal.entries import Cut, Span
 from surecount.operate.amend import recount_failures
 from surecount.operate.amend.counting import Request, count

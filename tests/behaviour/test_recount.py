@@ -12,8 +12,8 @@ from surecount._util.waiting import wait_until
 from surecount.cluster.flink.run_ledger import Run
 from surecount.engine.fields.times import to_rfc3339
 from surecount.errors import SurecountError
-from surecount.feed.rejects.reading import no_progress
-from surecount.feed.rejects.replay import replay
+from surecount.fates.rejects.reading import no_progress
+from surecount.fates.rejects.replay import replay
 from surecount.history.journal.entries import Cut
 from surecount.history.journal.log import Journal
 from surecount.history.journal.reading import read_journal

@@ -9,7 +9,7 @@ from surecount._util import clock
 from surecount._util.waiting import wait_until
 from surecount.cluster.flink.bounded import wait_until_running
 from surecount.cluster.kafka import clients
-from surecount.feed.rejects.replay import replay
+from surecount.fates.rejects.replay import replay
 from surecount.operate.lifecycle.submit import submit
 from tests.simulation.pipelines import forget_modules
 from tests.support.headers import origin_of, own_headers

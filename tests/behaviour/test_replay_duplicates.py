@@ -11,8 +11,8 @@ from confluent_kafka import TopicPartition
 from surecount._util.waiting import wait_until
 from surecount.audit.run import audit
 from surecount.cluster.kafka import clients
-from surecount.feed.rejects.duplicates import IN_CLEAN, REPEATED
-from surecount.feed.rejects.replay import replay
+from surecount.fates.rejects.duplicates import IN_CLEAN, REPEATED
+from surecount.fates.rejects.replay import replay
 from surecount.model import config
 from surecount.operate.doctor import health
 from surecount.operate.lifecycle.life import Life

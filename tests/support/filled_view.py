@@ -26,7 +26,7 @@ from surecount.answers.view.fill import shapes
 from surecount.answers.view.positions import Position
 from surecount.answers.view.server import About, application
 from surecount.answers.view.store import Store
-from surecount.feed.rejects.reading import Reject
+from surecount.fates.rejects.reading import Reject
 from surecount.model import config
 from surecount.model.config import Pipeline
 

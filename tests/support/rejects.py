@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from surecount.feed.rejects.reading import Reject
+from surecount.fates.rejects.reading import Reject
 
 
 def reject(job: str = "shop.ingest", *, own: tuple[tuple[str, bytes | None], ...] = (), **changes: str) -> Reject:

@@ -22,9 +22,9 @@ from surecount.engine.decoding import verdicts
 from surecount.engine.decoding.decode import Batch, Decoder
 from surecount.engine.fields import record_batches, tokens
 from surecount.engine.fields.envelopes import Envelopes
+from surecount.fates.rejects.event_ids import EventIds, of_texts
 from surecount.feed.draft import sample, text
 from surecount.feed.draft.guess import Wishes, guess
-from surecount.feed.rejects.event_ids import EventIds, of_texts
 from surecount.model import config
 from surecount.model.headers import WITHHELD_HEADER
 from tests.simulation.flink.scanner import CloudEventScanner

@@ -11,7 +11,7 @@ import pytest
 from surecount._util.places import PROJECT
 from tests.support.examples import full_suite_only
 
-PARTS = ("model", "engine", "cluster", "history", "audit", "feed", "answers", "operate", "cli", "_util")
+PARTS = ("model", "engine", "cluster", "history", "audit", "feed", "fates", "answers", "operate", "cli", "_util")
 
 
 @full_suite_only

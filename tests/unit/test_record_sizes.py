@@ -17,7 +17,7 @@ from surecount.audit.records.truth import Truth
 from surecount.cluster.kafka.settings import Topic
 from surecount.cluster.kafka.transactional_producer import Record
 from surecount.engine.decoding.sizes import room, room_of_results
-from surecount.feed.rejects.targets import LeftOutError, check_fits
+from surecount.fates.rejects.targets import LeftOutError, check_fits
 from surecount.history.ledger import versions
 from surecount.model import config
 from surecount.model.config.stored import config_of

@@ -22,9 +22,9 @@ from surecount.engine.decoding import verdicts
 from surecount.engine.decoding.decode import Batch, Decoder
 from surecount.engine.fields.record_batches import read_batch, read_records
 from surecount.errors import Retry, SurecountError
+from surecount.fates.rejects.event_ids import EventIds, of_texts
+from surecount.fates.rejects.reading import Reject
 from surecount.feed.encoders.values import zigzag
-from surecount.feed.rejects.event_ids import EventIds, of_texts
-from surecount.feed.rejects.reading import Reject
 from surecount.model import config
 from surecount.testing import stack
 from tests.support import orders_transform as orders

@@ -14,7 +14,7 @@ from confluent_kafka import Message
 from surecount.answers.view.batch import Batch
 from surecount.cluster.kafka.partition import TopicPartition
 from surecount.cluster.kafka.reader import offset_of
-from surecount.feed.rejects.reading import Reject
+from surecount.fates.rejects.reading import Reject
 from surecount.model.headers import PREFIX
 
 _SAMPLE_BYTES = 500

@@ -34,7 +34,7 @@ from surecount.cluster.kafka.partition import named
 from surecount.cluster.kafka.reader import NoAnswerError
 from surecount.cluster.kafka.refusals import NoBrokerError
 from surecount.errors import SurecountError
-from surecount.feed.rejects.since_close import RejectsSince
+from surecount.fates.rejects.since_close import RejectsSince
 from surecount.history.deletions.outputs import deleted_from
 from surecount.history.evidence import continuous
 from surecount.history.generations import of_generation

@@ -24,7 +24,7 @@ from surecount.audit.tasks.work import Runner
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.kafka.reader import DeletedError
 from surecount.errors import SurecountError
-from surecount.feed.rejects.since_close import rejects_cut
+from surecount.fates.rejects.since_close import rejects_cut
 from surecount.history import run_code
 from surecount.history.cuts.aligned_cut import take_cut
 from surecount.history.cuts.checkpointed_output import CheckpointedOutput

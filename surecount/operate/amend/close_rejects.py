@@ -7,9 +7,9 @@ from dataclasses import replace
 from typing import Any
 
 from surecount.engine.fields.times import to_rfc3339
-from surecount.feed.rejects.of_period import Dismissed, outstanding
-from surecount.feed.rejects.reading import committed_ranges
-from surecount.feed.rejects.settled import SettledRejects
+from surecount.fates.rejects.of_period import Dismissed, outstanding
+from surecount.fates.rejects.reading import committed_ranges
+from surecount.fates.rejects.settled import SettledRejects
 from surecount.history.deletions.outputs import deleted_from
 from surecount.history.evidence.whole import PeriodRejects
 from surecount.history.journal.entries import Close, offsets

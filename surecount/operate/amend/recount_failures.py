@@ -7,7 +7,7 @@ from collections.abc import Iterable
 
 from surecount.engine.recount.failures import PASSING, Failure
 from surecount.errors import SurecountError
-from surecount.feed.rejects.reading import Reject
+from surecount.fates.rejects.reading import Reject
 from surecount.history.versions import History
 from surecount.operate.amend.counting import Counted
 

@@ -10,8 +10,8 @@ from functools import cached_property
 from surecount.answers.explain.collecting import Topics
 from surecount.cluster.kafka.ranges import Ranges
 from surecount.engine.windowing import window_bounds
-from surecount.feed.rejects.covered import Dismissals
-from surecount.feed.rejects.reading import committed_ranges
+from surecount.fates.rejects.covered import Dismissals
+from surecount.fates.rejects.reading import committed_ranges
 from surecount.history import run_code
 from surecount.history.deletions.outputs import deleted_from
 from surecount.history.evidence.doubts import Doubt

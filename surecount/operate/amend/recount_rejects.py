@@ -14,8 +14,8 @@ from surecount.cluster.kafka.ranges import Ranges
 from surecount.cluster.kafka.reader import offset_of, partition_of
 from surecount.engine.fields import times
 from surecount.errors import SurecountError
-from surecount.feed.rejects.reading import Reject, committed_ranges, read, read_messages
-from surecount.feed.rejects.replay_evidence import Evidence
+from surecount.fates.rejects.reading import Reject, committed_ranges, read, read_messages
+from surecount.fates.rejects.replay_evidence import Evidence
 from surecount.history.journal.entries import Origin
 from surecount.history.log import KafkaLog, OnProgress
 from surecount.history.scope import Scope

@@ -12,8 +12,8 @@ from surecount.answers.explain.accounts import is_untraced
 from surecount.answers.explain.trail import Found, Traced, Trail
 from surecount.engine.dedup.ids import of_fields
 from surecount.errors import SurecountError
-from surecount.feed.rejects.event_ids import EventIds, words
-from surecount.feed.rejects.origins import as_rejected
+from surecount.fates.rejects.event_ids import EventIds, words
+from surecount.fates.rejects.origins import as_rejected
 from surecount.history.journal.entries import Cut, EventId, Origin, offsets
 from surecount.history.journal.log import Journal
 from surecount.history.kept import scan_kept

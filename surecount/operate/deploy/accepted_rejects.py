@@ -9,11 +9,11 @@ from surecount.answers.explain.batches import Batch
 from surecount.answers.explain.engine_judge import EngineJudge
 from surecount.answers.explain.records import Event
 from surecount.audit.records.rules import Envelope
-from surecount.feed.rejects.duplicates import parts
-from surecount.feed.rejects.event_ids import replayed_ms
-from surecount.feed.rejects.open_items import OpenItems, Selection
-from surecount.feed.rejects.reading import REASONS, Reject
-from surecount.feed.rejects.targets import ONLY_WHEN_NAMED
+from surecount.fates.rejects.duplicates import parts
+from surecount.fates.rejects.event_ids import replayed_ms
+from surecount.fates.rejects.open_items import OpenItems, Selection
+from surecount.fates.rejects.reading import REASONS, Reject
+from surecount.fates.rejects.targets import ONLY_WHEN_NAMED
 from surecount.history.journal.log import Journal
 from surecount.history.outputs.totals import Total
 from surecount.history.versions import History

@@ -10,7 +10,7 @@ from surecount._util import clock
 from surecount.cluster.kafka import topics
 from surecount.cluster.kafka.patterns import resolved
 from surecount.engine.windowing import window_bounds
-from surecount.feed.rejects.reset_clocks import before_first_ms
+from surecount.fates.rejects.reset_clocks import before_first_ms
 from surecount.history.cuts.closed_until import closed_before
 from surecount.history.evidence.left_alone import left_until_ms
 from surecount.history.evidence.rules import OtherRules, other_rules

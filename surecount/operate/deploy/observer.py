@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
-from surecount.feed.rejects.replay import Summary
+from surecount.fates.rejects.replay import Summary
 from surecount.operate.amend import recount
 from surecount.operate.deploy.plan import DeployPlan
 from surecount.operate.rebuild import observer as rebuild

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from surecount.engine.fields.times import to_rfc3339
-from surecount.feed.rejects.replay import Summary
+from surecount.fates.rejects.replay import Summary
 from surecount.history.journal.entries import Span
 from surecount.history.journal.log import Journal
 from surecount.model.spec import MAX_EVENT_TIME_MS

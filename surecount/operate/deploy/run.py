@@ -14,7 +14,7 @@ from surecount.cluster.flink.rest import Flink
 from surecount.cluster.flink.run_ledger import TakenError
 from surecount.cluster.kafka import topic_plan
 from surecount.errors import SurecountError
-from surecount.feed.rejects.replay import replay
+from surecount.fates.rejects.replay import replay
 from surecount.feed.send import topic_plan as send_plan
 from surecount.history.cuts.aligned_cut import take_cut
 from surecount.history.defaults import with_ids_of_job

@@ -6,7 +6,7 @@ from contextlib import suppress
 
 from surecount.cluster.flink.rest import Flink
 from surecount.errors import SurecountError
-from surecount.feed.rejects.tally import Tallies, Tally
+from surecount.fates.rejects.tally import Tallies, Tally
 from surecount.history.generations import runs_of
 from surecount.history.journal.reading import read_journal
 from surecount.model.config import Kafka

@@ -17,7 +17,7 @@ from surecount.cluster.flink.storage import Folder
 from surecount.cluster.kafka import topics
 from surecount.cluster.kafka.partition import TopicPartition
 from surecount.errors import SurecountError
-from surecount.feed.rejects.reading import committed_ranges, no_progress, read
+from surecount.fates.rejects.reading import committed_ranges, no_progress, read
 from surecount.history.journal import marks, parts, receipts, writing
 from surecount.history.journal.entries import Stored, decode, encode
 from surecount.history.journal.log import Journal

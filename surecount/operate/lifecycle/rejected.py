@@ -16,7 +16,7 @@ from surecount.cluster.kafka.patterns import resolved
 from surecount.engine.decoding.samples import Sample, binary_number, likely_unit, sample_of
 from surecount.engine.fields.reasons import DECODE_FAILED
 from surecount.errors import SurecountError
-from surecount.feed.rejects.reading import Reject
+from surecount.fates.rejects.reading import Reject
 from surecount.history.log import first_records
 from surecount.model.config import Pipeline
 from surecount.model.registry.schemas import UnavailableError

@@ -19,7 +19,7 @@ from functools import cached_property
 from surecount.audit.count.state import Status
 from surecount.cluster.flink.run_ledger import Run, begun
 from surecount.engine.decoding import flows
-from surecount.feed.rejects.tally import Tally
+from surecount.fates.rejects.tally import Tally
 from surecount.model.config import Job
 from surecount.operate.doctor.applications import has_other_cluster
 from surecount.operate.doctor.checks import CHECKS

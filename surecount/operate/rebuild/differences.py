@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 from surecount.audit.books.report import Books, Report
 from surecount.engine.fields.reasons import BEYOND_HORIZON
 from surecount.engine.windowing import window_bounds
-from surecount.feed.rejects.of_period import Outstanding
+from surecount.fates.rejects.of_period import Outstanding
 from surecount.history.evidence.rules import AGGREGATE, CODE, GenerationChanges
 from surecount.history.journal.entries import Cut, Span
 from surecount.history.outputs.totals import Total, read_sums

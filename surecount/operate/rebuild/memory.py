@@ -19,7 +19,7 @@ from surecount.cluster.kafka import topics
 from surecount.cluster.kafka.ranges import Ranges
 from surecount.cluster.kafka.reader import offset_of, partition_of
 from surecount.errors import SurecountError
-from surecount.feed.rejects.reading import committed_ranges, no_progress, read
+from surecount.fates.rejects.reading import committed_ranges, no_progress, read
 from surecount.history.cuts.aligned_cut import take_cut
 from surecount.history.deletions.outputs import DeletedOutputs, deleted_outputs
 from surecount.history.evidence.continuous import Unseen

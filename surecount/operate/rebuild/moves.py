@@ -9,7 +9,7 @@ from surecount.answers.explain.collecting import Topics
 from surecount.cluster.flink.code import users_code
 from surecount.cluster.kafka import topics
 from surecount.cluster.kafka.patterns import resolved
-from surecount.feed.rejects.covered import Dismissals
+from surecount.fates.rejects.covered import Dismissals
 from surecount.history.evidence.doubts import Doubt
 from surecount.history.evidence.left_alone import left_spans
 from surecount.history.evidence.rules import Rules, countings

@@ -17,8 +17,8 @@ from surecount.audit.records.rules import Envelope
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.flink.run_ledger import Run
 from surecount.errors import SurecountError
-from surecount.feed.rejects.event_ids import EventIds, of_texts
-from surecount.feed.rejects.origins import as_rejected
+from surecount.fates.rejects.event_ids import EventIds, of_texts
+from surecount.fates.rejects.origins import as_rejected
 from surecount.history.generations import runs_of
 from surecount.history.journal.entries import Entry, EventId, Origin, Rebuild, Recount, Void
 from surecount.history.journal.log import Journal

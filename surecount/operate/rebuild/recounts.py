@@ -14,7 +14,7 @@ from surecount._util import clock
 from surecount.engine.fields.times import to_rfc3339
 from surecount.engine.windowing import window_bounds
 from surecount.errors import SurecountError
-from surecount.feed.rejects.of_period import Outstanding, outstanding
+from surecount.fates.rejects.of_period import Outstanding, outstanding
 from surecount.history.journal import advice
 from surecount.history.journal.entries import Cut, Recount, Span
 from surecount.history.journal.log import Journal

@@ -14,7 +14,7 @@ from typing import NamedTuple
 from surecount.audit.dedup.markers import generation_of, marked, marked_time
 from surecount.audit.outputs.contents import headers_of
 from surecount.cluster.kafka import topics
-from surecount.feed.rejects.event_ids import of_texts
+from surecount.fates.rejects.event_ids import of_texts
 from surecount.history.evidence.doubts import Doubt
 from surecount.history.journal.entries import EventId, Void
 from surecount.history.journal.log import Journal

@@ -18,11 +18,11 @@ from surecount.cluster.kafka import topics
 from surecount.cluster.kafka.ranges import Ranges
 from surecount.cluster.kafka.reader import offset_of, partition_of
 from surecount.engine.windowing import window_bounds
-from surecount.feed.rejects.duplicates import parts
-from surecount.feed.rejects.event_ids import EventIds, stated_ms
-from surecount.feed.rejects.event_windows import EventWindows
-from surecount.feed.rejects.of_period import outstanding
-from surecount.feed.rejects.origins import as_rejected
+from surecount.fates.rejects.duplicates import parts
+from surecount.fates.rejects.event_ids import EventIds, stated_ms
+from surecount.fates.rejects.event_windows import EventWindows
+from surecount.fates.rejects.of_period import outstanding
+from surecount.fates.rejects.origins import as_rejected
 from surecount.history.deletions.retention import MAX_CLOCK_SKEW_MS, first_timestamps
 from surecount.history.dropped import DIFFERING, DUPLICATE, KEPT
 from surecount.history.journal.entries import Cut, Span, offsets

@@ -27,7 +27,7 @@ from surecount.cluster.local.flink import link_jars
 from surecount.cluster.local.layout import flink_home
 from surecount.cluster.local.stack import Stack
 from surecount.errors import DeniedError, SurecountError
-from surecount.feed.rejects.replay import replay
+from surecount.fates.rejects.replay import replay
 from surecount.history.journal import parts
 from surecount.history.journal.entries import Cut, Span
 from surecount.history.journal.reading import read_journal

@@ -22,7 +22,7 @@ from surecount.cluster.kafka import clients, topics
 from surecount.cluster.kafka.admin import Admin
 from surecount.cluster.local.stack import Stack
 from surecount.errors import SurecountError
-from surecount.feed.rejects.replay import replay
+from surecount.fates.rejects.replay import replay
 from tests.support.pipelines import Running
 
 pytestmark = pytest.mark.release

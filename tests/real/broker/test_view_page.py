@@ -33,7 +33,7 @@ from surecount.client import Client
 from surecount.cluster.kafka import clients, topics
 from surecount.cluster.local.ports import pick
 from surecount.cluster.local.stack import Stack
-from surecount.feed.rejects.tally import Tally
+from surecount.fates.rejects.tally import Tally
 from surecount.history.journal.log import Journal
 from surecount.model import config
 from surecount.model.config import Pipeline

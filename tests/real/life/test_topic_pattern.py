@@ -27,8 +27,8 @@ from surecount.cluster.kafka.admin import Admin
 from surecount.cluster.kafka.settings import Topic
 from surecount.cluster.local.prerequisites import find_java
 from surecount.errors import SurecountError
-from surecount.feed.rejects.reading import Reject
-from surecount.feed.rejects.replay import replay
+from surecount.fates.rejects.reading import Reject
+from surecount.fates.rejects.replay import replay
 from surecount.history.cuts.consistent_cut import find_cut
 from surecount.history.cuts.stages import aggregate_stage
 from surecount.history.ledger import history

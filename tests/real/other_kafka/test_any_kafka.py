@@ -20,7 +20,7 @@ from surecount._util.waiting import wait_until
 from surecount.audit.run import audit
 from surecount.cluster.kafka import clients, consumer_groups, topics
 from surecount.cluster.local.stack import Stack
-from surecount.feed.rejects.replay import replay
+from surecount.fates.rejects.replay import replay
 from surecount.history.ledger import history
 from surecount.model.config import Job
 from tests.support.brokers import KAFKA_DEFAULT_BYTES, restricted

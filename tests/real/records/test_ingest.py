@@ -14,7 +14,7 @@ from confluent_kafka import Message, Producer
 from surecount._util.waiting import wait_until
 from surecount.audit.run import audit
 from surecount.cluster.kafka import clients
-from surecount.feed.rejects.replay import replay
+from surecount.fates.rejects.replay import replay
 from surecount.model.headers import as_sent
 from surecount.operate.lifecycle.submit import submit
 from tests.support.headers import origin_of, own_headers

@@ -10,7 +10,7 @@ from surecount._util import clock
 from surecount.audit.count.state import Status
 from surecount.cli import page_health
 from surecount.cli.page_health import summary
-from surecount.feed.rejects.tally import Tally
+from surecount.fates.rejects.tally import Tally
 from surecount.operate.doctor.facts import Away, Split
 from tests.support import healthy_pipeline as healthy
 

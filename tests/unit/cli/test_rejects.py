@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from surecount.cli import rejects
-from surecount.feed.rejects.reading import Reject
+from surecount.fates.rejects.reading import Reject
 from tests.support.terminal import WIDE, printed
 
 

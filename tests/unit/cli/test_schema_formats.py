@@ -11,9 +11,9 @@ import pytest
 
 from surecount import testing
 from surecount.errors import SurecountError
-from surecount.feed.rejects import reading
-from surecount.feed.rejects.event_ids import EventIds
-from surecount.feed.rejects.open_items import Item, State
+from surecount.fates.rejects import reading
+from surecount.fates.rejects.event_ids import EventIds
+from surecount.fates.rejects.open_items import Item, State
 from surecount.feed.spool.run import Options, Spool
 from surecount.model.config.stored import config_of
 from surecount.model.registry.client import Client

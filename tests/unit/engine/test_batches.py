@@ -23,7 +23,7 @@ from surecount.engine.decoding.event_times import OfRecords
 from surecount.engine.dedup import clean_rows
 from surecount.engine.fields import failures
 from surecount.engine.fields.reasons import RejectedError
-from surecount.feed.rejects.reading import REASONS
+from surecount.fates.rejects.reading import REASONS
 from surecount.model.headers import RELAYED_HEADER, REPLAYED_HEADER
 from surecount.model.spec import Aggregate, EventTime, Field, SourceTopic, Spec
 from surecount.udfs.decode import Decode, DecodeAndCombine, DecodeAndIdentify

@@ -43,8 +43,8 @@ from surecount.cluster.kafka.positioned_producer import OffsetAndMetadata
 from surecount.cluster.kafka.spool_positions import HEADER, SpoolPosition
 from surecount.cluster.local.spec import load_observed, load_stack
 from surecount.errors import SurecountError
-from surecount.feed.rejects.reading import Reject
-from surecount.feed.rejects.replay import _offsets_of
+from surecount.fates.rejects.reading import Reject
+from surecount.fates.rejects.replay import _offsets_of
 from surecount.feed.send.lines import Head, Position
 from surecount.feed.spool import folder as spool_folder
 from surecount.feed.spool.aside import Aside

@@ -22,9 +22,9 @@ from surecount.cluster.kafka.alignment import Run
 from surecount.cluster.kafka.ranges import Ranges
 from surecount.engine.decoding.columns import Bools, Int64s
 from surecount.engine.windowing import window_bounds
-from surecount.feed.rejects.covered import Dismissals
-from surecount.feed.rejects.origins import as_rejected
-from surecount.feed.rejects.reading import Reject
+from surecount.fates.rejects.covered import Dismissals
+from surecount.fates.rejects.origins import as_rejected
+from surecount.fates.rejects.reading import Reject
 from surecount.history.journal.entries import EventId, Origin, Span
 from surecount.history.journal.log import Journal
 from surecount.history.kept import without_markers

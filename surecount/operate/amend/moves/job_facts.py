@@ -12,7 +12,7 @@ from surecount.answers.explain.collecting import Topics
 from surecount.cluster.kafka.partition import TopicPartition
 from surecount.cluster.kafka.reader import offset_of
 from surecount.engine.decoding.columns import Bools
-from surecount.feed.rejects.reading import Reject
+from surecount.fates.rejects.reading import Reject
 from surecount.history.dropped import DIFFERING, DUPLICATE, TOO_OLD
 from surecount.history.kept import CommittedFates
 from surecount.operate.amend.moves.verdicts import Verdicts

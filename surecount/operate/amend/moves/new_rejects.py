@@ -11,7 +11,7 @@ from hashlib import sha256
 
 from surecount import __version__
 from surecount.cluster.kafka.transactional_producer import Record
-from surecount.feed.rejects.reading import Reject
+from surecount.fates.rejects.reading import Reject
 from surecount.model.config import Pipeline
 from surecount.model.headers import ENTRY_HEADER, ORIGIN_HEADERS, PREFIX, TIME_HEADER, TIMESTAMP_HEADER
 

@@ -6,7 +6,7 @@ import pytest
 from surecount.engine.recount.failures import Failure
 from surecount.engine.recount.task import Receipt
 from surecount.errors import SurecountError
-from surecount.feed.rejects.reading import Reject
+from surecount.fates.rejects.reading import Reject
 from surecount.history.versions import ConfigVersion, Past
 from surecount.operate.amend.counting import Counted, Tally
 from surecount.operate.amend.recount_failures import check

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from surecount.audit.count.state import Status
-from surecount.feed.rejects.tally import Tally
+from surecount.fates.rejects.tally import Tally
 from surecount.operate.doctor.checks import CHECKS
 from surecount.operate.doctor.facts import Away, Broken, Flow, Offsets, PartitionState, Unknown
 from surecount.operate.monitor import catalog

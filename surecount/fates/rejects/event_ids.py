@@ -1,0 +1,213 @@
+"""Read the event ids of stored records with the ingest job's own code: rejects, replayed records and clean records."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
+from operator import itemgetter
+from typing import Any
+
+import numpy as np
+import orjson
+import pyarrow as pa
+from confluent_kafka import Message
+
+from surecount._util import clock
+from surecount.engine.decoding import cloudevents
+from surecount.engine.decoding.decode import Batch, Columns, Decoder
+from surecount.engine.dedup.id_log import Ids
+from surecount.engine.dedup.ids import of_fields, of_origins
+from surecount.engine.fields import arrow_columns, failures, reasons
+from surecount.engine.fields.envelopes import Envelopes
+from surecount.errors import Retry, SurecountError
+from surecount.fates.rejects.reading import Reject
+from surecount.model.headers import PREFIX
+from surecount.model.spec import MAX_EVENT_TIME_MS, Aggregate, EventTime, Field, Spec
+
+_JSON_TYPES = {"string": str, "int": int}
+_FEW = 16
+_INT64 = range(-(1 << 63), 1 << 63)
+
+
+class EventIds:
+    """Reads ids of 16 bytes. Importing the user's decode function may raise any exception."""
+
+    def __init__(self, spec: Spec) -> None:
+        self._fields = spec.event_id
+        self.reach_ms = spec.max_ahead_ms + spec.horizon_ms
+        """The Kafka timestamp of a copy is at most so much before its event's time."""
+        is_plain = spec.format.kind in ("json", "cloudevents") and not spec.transform
+        self._are_cloudevents = spec.cloudevents is not None
+        self._is_json = is_plain and all(field.place.kind == "value" for field in spec.event_id)
+        if not self._fields:
+            return  # the id is the origin, so nothing is decoded
+        # A clean record keeps its id even if it breaks a rule that the pipeline got later.
+        count_all = (Aggregate("all", (), (), 1),)
+        rules: dict[str, Any] = {"checks": (), "where": (), "max_value_bytes": sys.maxsize}
+        # A timestamp in an id, or in what a transform makes it of, has the unit of the event time if it is that, too.
+        inputs = [one.field for one in spec.transform.inputs] if spec.transform else []
+        time_field, places = spec.event_time.field, {field.place for field in (*spec.event_id, *inputs)}
+        has_time = spec.schemas is not None and time_field is not None and time_field.place in places
+        timed = replace(spec, aggregates=count_all, max_ahead_ms=MAX_EVENT_TIME_MS, **rules)
+        self._only_ids = Decoder(timed if has_time else replace(timed, event_time=EventTime()))
+        self._timed_ids = Decoder(timed) if spec.transform else None
+        self._all_rules = Decoder(spec)
+
+    def of(self, records: Sequence[Reject]) -> list[bytes | None]:
+        """Return the id of each record, or None if it has none that can be read."""
+        if not self._fields:
+            return [*_split(of_origins(record.stated_origin for record in records))]
+        if self._timed_ids is None:
+            return self._decoded(self._only_ids, records, [clock.now_ms()] * len(records))
+        # A transform gets the event time, and its events may depend on that. But a record without one has an id, too.
+        ids = self._decoded(self._timed_ids, records, [*map(replayed_ms, records)])
+        # Filtered events may have another id than the events of their record that count, or none.
+        for decoder, ms_of in ((self._all_rules, replayed_ms), (self._only_ids, lambda _: clock.now_ms())):
+            rows = [row for row, found in enumerate(ids) if found is None]
+            left = [records[row] for row in rows]
+            for row, found in zip(rows, self._decoded(decoder, left, [*map(ms_of, left)]) if left else (), strict=True):
+                ids[row] = found
+        return ids
+
+    def are_accepted(self, records: Sequence[Reject]) -> list[bool]:
+        """Return for each replayed record whether ingest takes it as an event, and neither rejects nor filters it."""
+        if not self._fields:
+            return [True] * len(records)  # records of one origin are equal, so ingest takes all of them or none
+        return [found is not None for found in self._decoded(self._all_rules, records, [*map(replayed_ms, records)])]
+
+    def earliest_ms(self, records: Sequence[Reject]) -> int:
+        """Return a Kafka timestamp from which on a topic has all copies of some records that ingest would drop."""
+        if not self._fields:
+            return min(map(stated_ms, records))  # copies have the same
+        columns = decoded(self._all_rules, records, [*map(replayed_ms, records)])
+        times = [int(one.time_ms.min()) for _, one in columns if len(one.time_ms)]
+        return min([*times, *map(stated_ms, records)]) - self.reach_ms
+
+    def of_clean(self, messages: Sequence[Message]) -> tuple[Ids, int]:
+        """Return the ids of clean records, in any order, and the number of records without a readable one."""
+        if self._fields and self._is_json and (columns := self._plain(messages)) is not None:
+            return of_fields(columns), 0
+        ids = [found for found in self.of([*map(Reject.of, messages)]) if found is not None]
+        return words(ids), len(messages) - len(ids)
+
+    def of_raw(self, messages: Sequence[Message], as_record: Callable[[Message], Reject]) -> list[bytes | None]:
+        """Return the id of each raw record, or None. A record that ingest would reject may have one."""
+        if self._fields and self._is_json and (columns := self._plain(messages)) is not None:
+            return [*_split(of_fields(columns))]
+        if not (self._fields and self._is_json) or len(messages) <= _FEW:
+            return self.of([*map(as_record, messages)]) if messages else []
+        # A bad record sends only its neighbours to the decoder.
+        parts = [messages[at : at + _FEW] for at in range(0, len(messages), _FEW)]
+        plain = [(part, self._plain(part)) for part in parts]
+        of_plain = iter(self.of_raw([one for part, found in plain if found for one in part], as_record))
+        of_others = iter(self.of([as_record(one) for part, found in plain if not found for one in part]))
+        return [next(of_plain if found else of_others) for part, found in plain for _ in part]
+
+    def _plain(self, messages: Sequence[Message]) -> list[pa.Array] | None:
+        """As :func:`_plain_columns`. The value of a CloudEvent in binary mode may have an id that is not its own."""
+        lists: list[Any] = [message.headers() for message in messages] if self._are_cloudevents else []
+        if any(cloudevents.may_be_binary(dict(headers)) for headers in lists if headers):
+            return None
+        return _plain_columns(messages, self._fields)
+
+    def _decoded(self, decoder: Decoder, records: Sequence[Reject], kafka_ms: Sequence[int]) -> list[bytes | None]:
+        ids: list[bytes | None] = [None] * len(records)
+        for first, columns in decoded(decoder, records, kafka_ms):
+            found = of_fields([columns.fields[field.column] for field in self._fields])
+            for row, event_id in zip(columns.rows.tolist(), _split(found), strict=True):
+                ids[first + row] = event_id
+        return ids
+
+
+def decoded(decoder: Decoder, records: Sequence[Reject], kafka_ms: Sequence[int]) -> list[tuple[int, Columns]]:
+    """Decode records. Returns columns, each with the index of the record that is their row 0."""
+    return [(first, columns) for first, columns, _ in _with_rejected(decoder, records, kafka_ms) if columns is not None]
+
+
+def filtered(decoder: Decoder, records: Sequence[Reject], kafka_ms: Sequence[int]) -> set[int]:
+    """Return the indexes of the records that neither count nor are rejected."""
+    rows = {*range(len(records))}
+    for first, columns, rejected in _with_rejected(decoder, records, kafka_ms):
+        rows -= {first + row for row in (*rejected, *(() if columns is None else columns.rows.tolist()))}
+    return rows
+
+
+def _with_rejected(
+    decoder: Decoder, records: Sequence[Reject], kafka_ms: Sequence[int], first: int = 0
+) -> Iterator[tuple[int, Columns | None, list[int]]]:
+    try:
+        columns, rejected = decoder(_batch(records, kafka_ms))
+    except Retry as error:  # without the ids, a replay would count events twice
+        cause = error.message if isinstance(error, SurecountError) else failures.printable(failures.text_of(error))
+        raise SurecountError(f"event ids cannot be read now: {cause}") from error
+    except Exception:  # noqa: BLE001  # as in the job, one record must not stop the others
+        if len(records) <= 1:
+            yield first, None, [0]
+            return
+        for at, (record, ms) in enumerate(zip(records, kafka_ms, strict=True)):
+            yield from _with_rejected(decoder, [record], [ms], at)
+    else:
+        yield first, columns, [reject.row for reject in rejected]
+
+
+def of_texts(event_id: Sequence[str]) -> bytes:
+    """Return the id of an event, given the texts of its id fields."""
+    return _split(of_fields([pa.array([text]) for text in event_id]))[0]
+
+
+def words(ids: Sequence[bytes]) -> Ids:
+    """Convert ids of 16 bytes to pairs of words."""
+    return np.frombuffer(b"".join(ids), "<u8").reshape(-1, 2)
+
+
+def _split(ids: Ids) -> list[bytes]:
+    listed: list[bytes] = np.frombuffer(ids.tobytes(), "V16").tolist()
+    return listed
+
+
+def _plain_columns(messages: Sequence[Message], fields: Sequence[Field]) -> list[pa.Array] | None:
+    """Return the id fields of JSON values that ingest has validated; None unless all are plain strings or integers.
+
+    This is many times faster than the decoder without the JVM's scanner.
+    """
+    columns = []
+    try:
+        for field in fields:
+            # Each document is freed at once: to keep them costs more than to parse them for another field.
+            found: Iterator[Any] = (orjson.loads(message.value() or b"") for message in messages)
+            for part in field.place.parts:
+                found = map(itemgetter(part), found)
+            values = [*found]
+            if {*map(type, values)} != {_JSON_TYPES.get(field.type)}:
+                return None
+            columns.append(pa.array(values, arrow_columns.TYPES[field.type]))
+    except (ValueError, LookupError, TypeError, OverflowError):
+        return None
+    return columns
+
+
+def replayed_ms(record: Reject) -> int:
+    """Return the Kafka timestamp that ingest sees after a replay."""
+    if record.reason == reasons.KAFKA_TIMESTAMP or not record.header("timestamp"):
+        return clock.now_ms()
+    return stated_ms(record)
+
+
+def stated_ms(record: Reject) -> int:
+    """Return the Kafka timestamp that a record had when it was rejected; -1 if it is invalid."""
+    ms = record.number("timestamp")
+    return ms if ms is not None and ms in _INT64 else -1
+
+
+def _batch(records: Sequence[Reject], kafka_ms: Sequence[int]) -> Batch:
+    headers = [[header for header in record.headers if not header[0].startswith(PREFIX)] for record in records]
+    envelopes = Envelopes(
+        pa.array([record.key for record in records], pa.binary()),
+        pa.array(headers, pa.map_(pa.string(), pa.binary())),
+        [record.header("topic") for record in records],
+        np.arange(len(records)),
+        np.array([record.number("partition") or 0 for record in records], np.int64),
+    )
+    values = pa.array([record.value for record in records], pa.binary())
+    return Batch(values, np.array(kafka_ms, np.int64), envelopes=envelopes)
