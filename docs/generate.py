@@ -18,6 +18,7 @@ from docs import python_reference, screens, stored_formats, typed_settings
 from docs.settings import tables
 from surecount._util import private_parts
 from surecount.cli.main import COMMANDS, app, load
+from surecount.model import refusals
 from surecount.operate.doctor import CHECKS
 from surecount.operate.monitor.catalog import METRICS
 
@@ -63,6 +64,12 @@ _CHECKS = """# Checks
 
 | check | looks at | why it matters, and the fix |
 |---|---|---|
+"""
+_REFUSALS = """# Refusals
+
+A command refuses what could lose records, count them twice, or make a bill wrong. Its message says what it has found,
+and the cure. `--accept CODE` continues all the same, with the consequence in the last column. Give it for one case that
+you have understood, and never put it into a script.
 """
 _METRICS = """# Metrics
 
@@ -113,6 +120,7 @@ def pages() -> dict[Path, str]:
     texts = {HERE / "settings.md": _settings(), HERE / "commands.md": _commands(), HERE / "private-parts.md": _parts()}
     texts |= {DECISIONS / "README.md": _decisions(), stored_formats.PAGE: _NOTE + stored_formats.text()}
     texts |= {typed_settings.FILE: typed_settings.text(), python_reference.PAGE: _NOTE + python_reference.text()}
+    texts |= {HERE / "refusals.md": _refusals()}
     return texts | {HERE / "checks.md": _checks(), HERE / "metrics.md": _metrics()} | screens.pictures()
 
 
@@ -153,6 +161,18 @@ def _parts() -> str:
 def _checks() -> str:
     rows = [f"| `{c.id}`{'&nbsp;•' * c.before_start} | {c.looks_at} | {c.why}<br>→ {c.mend} |\n" for c in CHECKS]
     return f"{_NOTE}{_CHECKS}{''.join(rows)}"
+
+
+def _refusals() -> str:
+    page = [f"{_NOTE}{_REFUSALS}"]
+    for occasion in refusals.TABLE:
+        commands = ", ".join(f"`{command}`" for command in occasion.commands)
+        page.append(f"\n## {occasion.title}\n\nThese codes are for {commands} ([more](../{occasion.guide})).\n\n")
+        page.append("| code | cause | cure | if accepted |\n|---|---|---|---|\n")
+        for kind in occasion.kinds:
+            code, cure = f"`{kind.code}`" if kind.code else "–", refusals.OF_COMMANDS.fill(kind.cure) or "–"
+            page.append(f"| {code} | {kind.cause} | {cure} | {kind.if_accepted or 'cannot be accepted'} |\n")
+    return "".join(page)
 
 
 def _metrics() -> str:

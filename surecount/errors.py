@@ -5,9 +5,6 @@ from __future__ import annotations
 from copy import copy
 from typing import Self
 
-UNCHECKED = "unchecked"
-"""The code with which ``--accept`` lets a command succeed although a check could not look."""
-
 
 class SurecountError(Exception):
     """A problem that the user can fix.

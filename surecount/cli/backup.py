@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import asdict
 from pathlib import Path
 from typing import Annotated
 
@@ -13,7 +12,6 @@ from surecount._util.wording import plural
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, print_json
 from surecount.cli.life import Accept
 from surecount.cli.notes import print_wrapped_note
-from surecount.cluster.flink.accepted import ACCEPTABLE
 from surecount.cluster.flink.steps import noted
 from surecount.cluster.flink.storage import Folder, uri_of
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY
@@ -88,7 +86,7 @@ def recover(
         made, created = recovery.prepare()
         ids: dict[Job, str] = {}
         refusals = [refusal for refusal in made.refusals if refusal.code not in (accept or ())]
-        if dry_run and all(refusal.code in ACCEPTABLE for refusal in refusals):
+        if dry_run and all(refusal.is_acceptable for refusal in refusals):
             # As if all were accepted, so that one dry run names each code that the recovery needs.
             codes = [*(accept or ()), *(refusal.code for refusal in refusals)]
             lines = [*(f"would be refused: {one}" for one in refusals), "this is a dry run: nothing was restored"]
@@ -104,7 +102,7 @@ def recover(
             {
                 "created": created,
                 "jobs": {job.name: job_id for job, job_id in ids.items()},
-                "refusals": [asdict(refusal) for refusal in made.refusals],
+                "refusals": [refusal.to_dict() for refusal in made.refusals],
                 "notes": made.notes,
             }
         )

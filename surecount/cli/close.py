@@ -16,10 +16,10 @@ from surecount.cli.periods import print_period
 from surecount.cluster.flink.code import check_decode
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY
 from surecount.errors import SurecountError
-from surecount.history.evidence.closing import CODES
 from surecount.history.evidence.proven import is_proven
 from surecount.history.periods import bounds
 from surecount.model.config import parse_duration
+from surecount.model.refusals import codes_of
 from surecount.operate.amend.close import Closed, Closer
 from surecount.operate.amend.close_recounts import Recounter
 from surecount.operate.lifecycle import opening
@@ -38,7 +38,7 @@ def close(
         str | None, typer.Option("--zone", metavar="ZONE", help="Read times in this zone; default: the aggregates'.")
     ] = None,
     accept: Annotated[
-        list[str] | None, typer.Option(metavar="CODE", help=f"Close despite a refusal: {', '.join(CODES)}.")
+        list[str] | None, typer.Option(metavar="CODE", help=f"Close despite a refusal: {', '.join(codes_of('close'))}.")
     ] = None,
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Check and audit, but write nothing.")] = False,
     timeout: Annotated[str, typer.Option(help="Wait this long for a checkpoint or for records.")] = "2 min",

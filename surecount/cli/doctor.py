@@ -10,20 +10,18 @@ import typer
 from rich.console import Group, RenderableType
 from rich.text import Text
 
-from surecount._util.accepted_checks import is_unchecked
 from surecount.answers.view import places
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, indented, out, print_json
 from surecount.cluster.flink.run_ledger import Ledger
 from surecount.cluster.flink.snapshots import Folders
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY
-from surecount.errors import UNCHECKED, SurecountError
-from surecount.operate.doctor import Row, diagnose
+from surecount.model.refusals import LOST_COMMITS, UNCHECKED, check_codes
+from surecount.operate.doctor import CHECKS, Row, diagnose
 from surecount.operate.doctor.findings import ALARMS
 from surecount.operate.lifecycle import opening
 from surecount.operate.lifecycle.clusters import find_cluster
 from surecount.operate.lifecycle.file_changes import file_facts
 
-_LOST = "lost_commits"
 _STYLES = {"ok": "green", "unknown": "magenta", "warn": "yellow", "broken": "red", "fail": "red"}
 
 
@@ -34,7 +32,8 @@ def doctor(
     accept: Annotated[
         list[str] | None,
         typer.Option(
-            metavar="CODE", help=f"Accept {UNCHECKED}:CHECK, {UNCHECKED}, or the {_LOST} of a release before 0.6.0."
+            metavar="CODE",
+            help=f"Accept {UNCHECKED}:CHECK, {UNCHECKED}, or the {LOST_COMMITS} of a release before 0.6.0.",
         ),
     ] = None,
     show_all: Annotated[bool, typer.Option("--all", help="Show passed checks, too.")] = False,
@@ -45,13 +44,10 @@ def doctor(
     Each finding comes with its reason and a remedy. A check that cannot look is a failure, too. If it lacks a right,
     or the brokers hide a setting, --accept unchecked:CHECK lets it pass as unknown. --accept unchecked does so for all.
     """
-    if unknown := [code for code in accept or () if code != _LOST and not is_unchecked(code)]:
-        raise SurecountError(
-            f"--accept {unknown[0]}: no such code", f"the doctor accepts {_LOST}, {UNCHECKED} and {UNCHECKED}:CHECK"
-        )
+    check_codes("doctor", accept or (), [check.id for check in CHECKS])
     loaded = opening.load(pipeline, directory, flink)
     cluster, environment = find_cluster(directory, flink)
-    if _LOST in (accept or ()):
+    if LOST_COMMITS in (accept or ()):
         for job in loaded.jobs:
             Ledger(Folders.of(cluster).savepoints, job.name).settle()
     with err.status("asking Kafka and Flink"):

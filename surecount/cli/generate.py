@@ -9,13 +9,12 @@ import typer
 
 from surecount.cli import schema_options as schemas
 from surecount.cli.console import AsJson, PipelineFile, out, parsed_option, print_json, progress
-from surecount.errors import SurecountError
 from surecount.feed.encoders.encoder import Writing
 from surecount.feed.generator import generate as generating
 from surecount.feed.generator.options import Options, parse_start
-from surecount.feed.generator.real_records import REAL_RECORDS
 from surecount.model import config
 from surecount.model.config import parse_duration
+from surecount.model.refusals import check_codes
 from surecount.operate.lifecycle import opening
 
 
@@ -52,8 +51,7 @@ def generate(
     A topic with records that it has not generated is refused, with exit code 1. The code for --accept is real_records.
     """
     loaded = opening.load(pipeline, needs_generation=False)
-    if unknown := {*(accept or ())} - {REAL_RECORDS}:
-        raise SurecountError(f"--accept {min(unknown)}: no such code", f"the only one is {REAL_RECORDS}")
+    check_codes("generate", accept or ())
     loaded = config.load(pipeline)
     options = Options(
         events=events, keys=keys, rate=rate, seed=seed, late=late, bad=bad, duplicates=duplicates,

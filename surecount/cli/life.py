@@ -12,9 +12,9 @@ import typer
 
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, print_json
 from surecount.cli.notes import print_wrapped_note
-from surecount.cluster.flink.accepted import ACCEPTABLE
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY
 from surecount.model.config import Job, Pipeline
+from surecount.model.refusals import codes_of
 from surecount.operate.lifecycle import opening
 from surecount.operate.lifecycle.clusters import find_cluster
 from surecount.operate.lifecycle.control import Control, chosen_jobs
@@ -28,7 +28,7 @@ Accept = Annotated[
         "--accept",
         metavar="CODE",
         help="Start despite the refusal with this code; repeatable.",
-        autocompletion=lambda: list(ACCEPTABLE),
+        autocompletion=lambda: codes_of("start"),
     ),
 ]
 

@@ -27,11 +27,12 @@ from surecount.feed.draft import text
 from surecount.feed.draft.guess import guess
 from surecount.feed.draft.sample import Sample
 from surecount.feed.draft.table import WARNING
-from surecount.feed.draft.wishes import CODES, Wishes
+from surecount.feed.draft.wishes import Wishes
 from surecount.feed.send.reading import Reading
 from surecount.model import config
 from surecount.model.config import Kafka
 from surecount.model.config.schemas import Registry
+from surecount.model.refusals import check_codes
 from surecount.operate.lifecycle.rejected import TRIED, tried
 
 
@@ -113,10 +114,10 @@ def new(
         url=registry, username=username, password_file=password_file, password_env=password_env, ca_file=ca_file,
         token_file=token_file, cert_file=cert_file, key_file=key_file,
     )  # fmt: skip
+    check_codes("new", accept or ())
     for is_wrong, message, hint in (
         (file and topic, "--from and --from-topic: two samples", "choose one"),
         (known and not topic, "--registry is for the records of a topic", "add --from-topic TOPIC"),
-        ({*(accept or ())} - {*CODES}, "--accept: no such code", f"the codes are {', '.join(CODES)}"),
         (key and no_key, "--key and --no-key exclude each other", "choose one"),
         (not file and reading != Reading(), f"{str(reading).strip()} is for reading a file", "add --from FILE"),
         (not (file or topic) and (servers or wishes != Wishes()), "these options need a sample", "add --from FILE"),

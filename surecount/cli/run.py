@@ -27,7 +27,6 @@ from surecount.cli.console import AsJson, PipelineFile, err, marked, out, print_
 from surecount.cli.file_options import with_reading
 from surecount.cli.notes import print_note, print_warning
 from surecount.cli.rows import print_csv, print_table
-from surecount.cluster.flink.accepted import check_accepted
 from surecount.cluster.flink.code import check_decode
 from surecount.cluster.kafka.line_records import BLANK, key_of, value_of
 from surecount.engine.decoding.samples import Sample
@@ -39,10 +38,10 @@ from surecount.feed.send.forms import Expected, Form
 from surecount.feed.send.lines import opened
 from surecount.feed.send.reading import LONGEST, Reading
 from surecount.feed.send.sources import checked, form_of
-from surecount.history.evidence.whole import OPEN_REJECTS
 from surecount.model import config
 from surecount.model.config import Pipeline
 from surecount.model.config.names import FieldPath
+from surecount.model.refusals import OPEN_REJECTS, check_codes
 from surecount.operate.lifecycle import rejected
 from surecount.operate.lifecycle.local_run import LocalRun, Results, batches, no_records
 
@@ -92,7 +91,7 @@ def run(
     if reading.skip_lines and len(inputs) > 1:
         raise SurecountError("--skip-lines names the lines of one file", "join the files, or count each alone")
     _check_key(key)
-    check_accepted({*(accept or ())} - {OPEN_REJECTS})
+    check_codes("run", accept or ())
     loaded, writing = schemas.chosen(config.load(pipeline), schema, subject, message)
     check_decode(pipeline, loaded)
     given = [None if file == Path("-") else file for file in inputs]

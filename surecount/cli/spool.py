@@ -32,17 +32,17 @@ from surecount.feed.spool.folder import Folder
 from surecount.feed.spool.reader import Lost
 from surecount.feed.spool.run import Options, Spool
 from surecount.model.config import Pipeline, parse_duration, parse_size
+from surecount.model.refusals import COPIES, check_codes
 from surecount.operate.lifecycle import opening
 
 app = group_with_default("run")
 
 Directory = Annotated[Path, typer.Option("--dir", metavar="FOLDER", help="Keep the events in this folder.")]
-_COPIES = "copies"
 _SWITCH_S = 0.0002
 """Sending to Kafka holds Python's lock for up to this time while requests wait. Python's default is 5 ms."""
 Accept = Annotated[
     list[str] | None,
-    typer.Option(metavar=_COPIES, help="Send events again if it is unknown whether Kafka has them."),
+    typer.Option(metavar=COPIES, help="Send events again if it is unknown whether Kafka has them."),
 ]
 
 
@@ -213,8 +213,7 @@ def _opened(option: str, address: str, open_: Any) -> Listener:
 
 
 def _accepts_copies(accept: list[str] | None) -> bool:
-    if unknown := [code for code in accept or () if code != _COPIES]:
-        raise SurecountError(f"--accept {unknown[0]}: no such code", f"the spool accepts {_COPIES} only")
+    check_codes("spool", accept or ())
     return bool(accept)
 
 

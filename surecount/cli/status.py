@@ -10,14 +10,18 @@ import typer
 from rich.console import Group, RenderableType
 from rich.text import Text
 
-from surecount._util import accepted_checks, clock
+from surecount._util import clock
 from surecount.cli.console import AsJson, Directory, FlinkUrl, err, indented, out, print_json, table
 from surecount.cli.notes import print_note
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY, Stack
 from surecount.cluster.local.status import StackStatus
-from surecount.errors import UNCHECKED, SurecountError
 from surecount.fates.rejects.tally import Tally
+from surecount.model.refusals import (
+    UNCHECKED,
+    accepts_unchecked,
+    check_codes,
+)
 from surecount.operate.doctor import health, lost_state, open_rejects
 from surecount.operate.doctor.ask_kafka import or_unknown
 from surecount.operate.doctor.facts import Broken, Unknown
@@ -57,11 +61,7 @@ def status(
     With --flink, JobManagers and jobs are checked, but no processes or views.
     """
     accept = accept or []
-    if unknown := [code for code in accept if not accepted_checks.is_unchecked(code)]:
-        raise SurecountError(
-            f"--accept {unknown[0]}: no such code", f"status accepts {UNCHECKED} and {UNCHECKED}:CHECK only"
-        )
-    accepted_checks.check_names(accept, health.CHECKS)
+    check_codes("status", accept, health.CHECKS)
     stack = Stack(directory)
     found, jobs = _remote(Flink(flink), accept) if flink else _local(stack, accept)
     is_local = not flink and stack.has_kafka
@@ -129,7 +129,7 @@ def _views(stack: Stack, accept: Collection[str]) -> tuple[list[ViewHealth], lis
     if not isinstance(views, Unknown):
         return views, []
     message = f"views were not checked: {views.why}"
-    if isinstance(views, Broken) or not accepted_checks.is_accepted("view", accept):
+    if isinstance(views, Broken) or not accepts_unchecked("view", accept):
         return [], [message]
     print_note(message)
     return [], []

@@ -11,7 +11,6 @@ from typing import Annotated, Any
 import typer
 
 from surecount._util import clock
-from surecount._util.accepted_checks import is_unchecked
 from surecount._util.wording import plural
 from surecount.answers.view import places
 from surecount.answers.view.access import ensure_token
@@ -28,17 +27,17 @@ from surecount.cluster.flink.rest import Flink
 from surecount.cluster.kafka.kept import keeping
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY
 from surecount.engine.fields.times import to_rfc3339
-from surecount.errors import UNCHECKED, SurecountError
+from surecount.errors import SurecountError
 from surecount.history.evidence.input import failed_jobs
 from surecount.history.generations import SwitchWatch
 from surecount.history.journal.generations import OtherGenerationError
 from surecount.model import loaded_code
 from surecount.model.config import Pipeline
+from surecount.model.refusals import RECORDS_GONE, UNCHECKED, check_codes
 from surecount.operate.lifecycle.clusters import cluster_if_any, find_cluster, flink_url
-from surecount.operate.lifecycle.unchecked import unwritten_output
+from surecount.operate.lifecycle.unchecked import COMMITTED_OUTPUT, unwritten_output
 from surecount.operate.lifecycle.what_runs import WhatRuns, notes_in
 
-_GONE = "records_gone"
 _MOST_CONNECTIONS = 64
 _END_S = 20.0
 _LOOK_AT_JOBS_S, _LOOK_AT_LEDGER_S = 60.0, 10.0
@@ -55,7 +54,9 @@ def view(
     ] = False,
     accept: Annotated[
         list[str] | None,
-        typer.Option(metavar="CODE", help=f"With --rebuild: {_GONE}, to lose results. With --once: {UNCHECKED}."),
+        typer.Option(
+            metavar="CODE", help=f"With --rebuild: {RECORDS_GONE}, to lose results. With --once: {UNCHECKED}."
+        ),
     ] = None,
     audits: Annotated[
         Path | None,
@@ -74,10 +75,7 @@ def view(
     """
     directory = places.find(directory, pipeline)
     what_runs = WhatRuns(pipeline, cluster_if_any(directory, flink), notes_in(directory), print_note)
-    if unknown := [code for code in accept or () if not (is_unchecked(code) if once and not again else code == _GONE)]:
-        raise SurecountError(
-            f"--accept {unknown[0]}: no such code", f"a rebuild accepts {_GONE} only, and --once {UNCHECKED}"
-        )
+    check_codes("view --once" if once and not again else "view --rebuild", accept or (), [COMMITTED_OUTPUT])
     for path in places.sqlite_files(places.located(what_runs.written, pipeline, above=False)):
         if not path.is_absolute() and not pipeline.resolve().is_relative_to(Path.cwd()):
             hint = f"for other folders, move it beside {pipeline.name}, or write an absolute path in view.store"

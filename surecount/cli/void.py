@@ -32,14 +32,14 @@ from surecount.cluster.flink.code import check_decode
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY
 from surecount.errors import SurecountError
-from surecount.history.evidence.once import COPIES
 from surecount.history.ledger import history
 from surecount.history.outputs.parsing import to_json
 from surecount.history.periods.bounds import optional_range
 from surecount.model import config
 from surecount.model.config import Pipeline
+from surecount.model.refusals import COPIES, NOT_FOUND, RECORDS_GONE
 from surecount.operate.amend.void import Plan, Voiding
-from surecount.operate.amend.void_request import NOT_FOUND, RECORDS_GONE, id_text, origin_text, read_ids, request
+from surecount.operate.amend.void_request import id_text, origin_text, read_ids, request
 from surecount.operate.lifecycle import opening
 from surecount.operate.lifecycle.clusters import flink_url, with_past
 

@@ -11,11 +11,12 @@ from surecount.fates.rejects.of_period import Outstanding, outstanding
 from surecount.fates.rejects.reading import Reject, committed_ranges
 from surecount.fates.rejects.settled import SettledRejects
 from surecount.history.deletions.outputs import deleted_from
-from surecount.history.evidence.whole import OPEN_REJECTS, TOO_OLD
+from surecount.history.evidence.whole import TOO_OLD
 from surecount.history.journal.entries import Close, Cut, Dismiss, Span, offsets, positions
 from surecount.history.journal.log import Journal
 from surecount.history.log import KafkaLog, Offsets
 from surecount.model.config import Pipeline
+from surecount.model.refusals import OPEN_REJECTS
 from surecount.model.spec import Aggregate
 
 _ACCEPTING_CODES = (OPEN_REJECTS, TOO_OLD)

@@ -28,10 +28,11 @@ from surecount.feed.draft.event_time import Times
 from surecount.feed.draft.sample import Sample
 from surecount.feed.draft.table import Table
 from surecount.feed.draft.time_choice import TimeChoice
-from surecount.feed.draft.wishes import DIFFERING_COPIES, REPEATED_IDS, REWRITTEN_VALUES, Wishes, question
+from surecount.feed.draft.wishes import Wishes, question
 from surecount.model.config import format_duration
 from surecount.model.config.names import FieldPath
 from surecount.model.config.windows import memory_of
+from surecount.model.refusals import DIFFERING_COPIES, REPEATED_IDS, REWRITTEN_VALUES
 
 _MINUTE, _HOUR, _DAY = 60_000, 3_600_000, 86_400_000
 _ROUND_MS = (5_000, _MINUTE, 10 * _MINUTE, _HOUR, *(days * _DAY for days in (1, 2, 7, 30, 90, 365, 400)))

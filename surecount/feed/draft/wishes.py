@@ -6,15 +6,6 @@ from dataclasses import dataclass
 
 from surecount.errors import SurecountError
 
-REPEATED_IDS = "repeated_ids"
-"""Records count although they repeat an id."""
-DIFFERING_COPIES = "differing_copies"
-"""Only the first record with an event id counts, although later ones have other amounts or keys."""
-REWRITTEN_VALUES = "rewritten_values"
-"""Ids, keys and times count as they are, although some look as if a tool has rewritten them."""
-CODES = (REPEATED_IDS, DIFFERING_COPIES, REWRITTEN_VALUES)
-"""The codes of ``--accept``."""
-
 
 @dataclass(frozen=True)
 class Wishes:

@@ -9,11 +9,10 @@ from surecount.cluster.kafka.settings import Topic
 from surecount.errors import SurecountError
 from surecount.history.log import KafkaLog
 from surecount.model.config import Pathway, Pipeline
+from surecount.model.refusals import REAL_RECORDS
 
 MARK = "surecount.generated"
 """The header of each generated record. It has an empty value."""
-REAL_RECORDS = "real_records"
-"""The code with which ``--accept`` overrides the refusal."""
 
 
 def refuse_real_records(pipeline: Pipeline, pathway: Pathway, raw: Sequence[Topic]) -> None:

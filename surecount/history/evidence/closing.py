@@ -12,30 +12,23 @@ from surecount.engine.windowing import window_bounds
 from surecount.history.evidence import exact, once, unbilled, whole
 from surecount.history.evidence.cures import Obstacle, recount_fix
 from surecount.history.evidence.doubts import Doubt
-from surecount.history.evidence.exact import PARTIAL
-from surecount.history.evidence.input.cut_start import INCOMPLETE
-from surecount.history.evidence.input.gaps import RECORDS_GONE
 from surecount.history.evidence.input.of_period import PeriodInput
-from surecount.history.evidence.period_rules import LEFT_OPEN, MIXED_RULES, PeriodRules
-from surecount.history.evidence.verdict import NO_LEDGER, OTHER_WINDOWS, REJECTS_GONE, UNAUDITED, Part, Verdict
+from surecount.history.evidence.period_rules import PeriodRules
+from surecount.history.evidence.verdict import Part, Verdict
 from surecount.history.journal.entries import Span
 from surecount.history.journal.log import Journal
 from surecount.history.periods.bounds import Period, shown
-from surecount.history.periods.rows import MARKS
 from surecount.history.versions import History
 from surecount.model.config.generations import REBUILD
+from surecount.model.refusals import (
+    MIXED_RULES,
+    OTHER_WINDOWS,
+    PARTIAL,
+    RECORDS_GONE,
+    UNAUDITED,
+    VIEW_GAPS,
+)
 from surecount.model.spec import Window
-
-VIEW_GAPS = "view_gaps"
-_CODES_BY_PART = {
-    "input": (RECORDS_GONE, INCOMPLETE, UNAUDITED, VIEW_GAPS, OTHER_WINDOWS, unbilled.EMPTY),
-    "rules": (NO_LEDGER, MIXED_RULES, PARTIAL, LEFT_OPEN),
-    "once": (once.COPIES, once.OVERLAP, unbilled.GAP),
-    "exact": tuple(map(exact.code_of, MARKS)),
-    "whole": (whole.OPEN_REJECTS, whole.TOO_OLD, REJECTS_GONE),
-}
-CODES = tuple(dict.fromkeys(code for codes in _CODES_BY_PART.values() for code in codes))
-"""What ``--accept`` takes. A new kind of mark brings its own code."""
 
 AUDIT_FIX = f"name the folder of a continuous audit with --audit; or, if Kafka has all raw records, {REBUILD}"
 """The cure of all that an audit could not check."""

@@ -10,10 +10,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from surecount.history.evidence.doubts import Doubt
 from surecount.history.journal.advice import SETTLE
 from surecount.history.journal.entries import Span
-
-UNSETTLED = "unsettled"
-PARTIAL = "partial"
-LOWER_BOUND = "lower_bound"
+from surecount.model.refusals import LOWER_BOUND, PARTIAL, UNSETTLED
 
 Marked = Mapping[str, Mapping[str, int]]
 """By aggregate, the number of rows with each mark."""

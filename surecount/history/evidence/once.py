@@ -14,15 +14,13 @@ from typing import NamedTuple
 from surecount._util.wording import plural
 from surecount.engine.fields.times import to_rfc3339
 from surecount.history.evidence.doubts import Doubt
-from surecount.history.evidence.input.cut_start import INCOMPLETE
 from surecount.history.journal.advice import recount_command
 from surecount.history.journal.entries import Close, Span
 from surecount.model.config.generations import REBUILD
 from surecount.model.config.units import format_duration
+from surecount.model.refusals import COPIES, INCOMPLETE, OVERLAP
 from surecount.model.spec import DAY_MS
 
-OVERLAP = "overlap"
-COPIES = "copies"
 VOID_COPIES = f"take out the later records with `surecount void PIPELINE --accept {COPIES} --reason TEXT`"
 
 _LONGEST_WINDOW_MS = 30 * DAY_MS

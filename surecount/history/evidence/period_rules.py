@@ -11,7 +11,7 @@ from surecount.engine.windowing import window_bounds
 from surecount.history import run_code
 from surecount.history.evidence.cures import Obstacle, recount_fix
 from surecount.history.evidence.doubts import Doubt
-from surecount.history.evidence.exact import PARTIAL, code_of
+from surecount.history.evidence.exact import code_of
 from surecount.history.evidence.rules import (
     EVENT_TIME,
     SCHEMA,
@@ -24,7 +24,6 @@ from surecount.history.evidence.rules import (
     latest_event_ms,
     other_rules,
 )
-from surecount.history.evidence.verdict import NO_LEDGER
 from surecount.history.journal.entries import Close, Span
 from surecount.history.journal.log import Journal
 from surecount.history.periods.bounds import Period, shown
@@ -32,10 +31,8 @@ from surecount.history.versions import NO_PAST, History
 from surecount.model import loaded_code
 from surecount.model.config import Pipeline
 from surecount.model.config.generations import REBUILD
+from surecount.model.refusals import LEFT_OPEN, MIXED_RULES, NO_LEDGER, PARTIAL
 from surecount.model.spec import Spec
-
-MIXED_RULES = "mixed_rules"
-LEFT_OPEN = "left_open"
 
 _UPGRADE = "run `surecount upgrade PIPELINE` first"
 _DEPLOY = f"put the jobs' code beside the pipeline file, or {_UPGRADE}"

@@ -6,9 +6,10 @@ from collections.abc import Iterator
 
 from surecount.history.evidence import exact
 from surecount.history.evidence.doubts import Doubt
-from surecount.history.evidence.verdict import NO_LEDGER, OTHER_WINDOWS, UNAUDITED, Verdict
+from surecount.history.evidence.verdict import Verdict
 from surecount.history.journal.entries import Close
 from surecount.model.config.generations import REBUILD
+from surecount.model.refusals import NO_LEDGER, OTHER_WINDOWS, UNAUDITED
 
 
 def is_proven(close: Close) -> bool:

@@ -13,9 +13,7 @@ from typing import NamedTuple
 from surecount.history.evidence.doubts import Doubt
 from surecount.history.evidence.once import Interval, Neighbours, WindowAt
 from surecount.history.journal.entries import Close
-
-GAP = "gap"
-EMPTY = "empty"
+from surecount.model.refusals import EMPTY, GAP
 
 _PERIOD = "the period"
 

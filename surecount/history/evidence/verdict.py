@@ -8,11 +8,6 @@ from typing import Any
 
 from surecount.history.evidence.doubts import Doubt
 
-NO_LEDGER = "no_ledger"
-UNAUDITED = "unaudited"
-OTHER_WINDOWS = "other_windows"
-REJECTS_GONE = "rejects_gone"
-
 
 @dataclass(frozen=True)
 class Part:

@@ -11,12 +11,11 @@ from surecount._util.wording import agreeing, plural
 from surecount.engine.fields.reasons import BEYOND_HORIZON
 from surecount.history.evidence.cures import Obstacle, recount_fix
 from surecount.history.evidence.doubts import Doubt
-from surecount.history.evidence.verdict import REJECTS_GONE
 from surecount.history.journal.entries import Span
 from surecount.history.periods.bounds import Period, shown
 from surecount.model.config.generations import REBUILD
+from surecount.model.refusals import OPEN_REJECTS, REJECTS_GONE
 
-OPEN_REJECTS = "open_rejects"
 TOO_OLD = BEYOND_HORIZON
 
 

@@ -33,8 +33,6 @@ _END_VERSION = 7
 """The version of the record that ends the books of a removed pipeline. It is no entry: the next one has number 1."""
 END_KEY = b"end"
 """The key of that record, and of the one that is written with it to the topic of periods."""
-TAKES_OUT, REVIVES = "takes_out", "revives"
-"""The codes with which somebody accepts the moves of a recount."""
 _DIGEST_BITS = 256
 OF_BYTES = "b:"
 """Begins the digest of a fingerprint, unless 0.4.0 has written it. An entry with such a digest has version 3."""

@@ -32,7 +32,6 @@ from surecount.history.cuts.closed_until import is_about_to_show
 from surecount.history.cuts.stopped import backlogs, stopped_jobs
 from surecount.history.deletions.outputs import deleted_outputs
 from surecount.history.evidence.closing import (
-    CODES,
     AuditFacts,
     PeriodFacts,
     doubts_before_audit,
@@ -46,7 +45,7 @@ from surecount.history.evidence.input.trimmed import raw_ends
 from surecount.history.evidence.input.witnesses import Witnesses
 from surecount.history.evidence.period_rules import PeriodRules
 from surecount.history.evidence.proven import doubts_of
-from surecount.history.evidence.verdict import NO_LEDGER, Verdict
+from surecount.history.evidence.verdict import Verdict
 from surecount.history.generations import own_folder
 from surecount.history.journal import receipts
 from surecount.history.journal.entries import Close, Cut
@@ -70,6 +69,7 @@ from surecount.history.scope import Scope
 from surecount.history.versions import NO_PAST, History, aggregate_versions
 from surecount.model.config import Pipeline
 from surecount.model.config.generations import REBUILD
+from surecount.model.refusals import NO_LEDGER, check_codes
 from surecount.operate.amend import close_candidate, close_findings, recount_plan
 from surecount.operate.amend.close_candidate import Candidate, Followed
 from surecount.operate.amend.close_gaps import GapSearch
@@ -106,7 +106,7 @@ class Closer:
     """Closes periods of a pipeline.
 
     - ``flink``, ``history``: the cluster and what its run ledger knows, if there is one.
-    - ``accept``: the :data:`CODES` of refusals to override.
+    - ``accept``: the codes of refusals to override.
     - ``audit_folder``: the ``--state`` of ``audit --follow``, which proves what Kafka has deleted.
     - ``fresh``: take no amount from stored subtotals, and store none.
     - ``runner``: runs the audit's tasks. By default, local processes do.
@@ -133,8 +133,7 @@ class Closer:
 
         Raises RefusedError and SurecountError.
         """
-        if unknown := [code for code in self.accept if code not in CODES]:
-            raise SurecountError(f"accept {unknown[0]!r}: no such refusal", f"choose from {', '.join(CODES)}")
+        check_codes("close", self.accept)
         return retried(lambda: self._attempt(period, are_chosen=are_chosen), self.on_note)
 
     def _attempt(self, period: Period, *, are_chosen: bool) -> Closed:

@@ -7,11 +7,10 @@ from typing import Any, NamedTuple
 
 from surecount.audit.books.report import Report
 from surecount.history.evidence.closing import AUDIT_FIX, PeriodFacts
-from surecount.history.evidence.input.cut_start import INCOMPLETE
-from surecount.history.evidence.input.gaps import RECORDS_GONE
-from surecount.history.evidence.verdict import NO_LEDGER, REJECTS_GONE, UNAUDITED, Verdict
+from surecount.history.evidence.verdict import Verdict
 from surecount.history.journal.entries import Cut
 from surecount.history.periods.statement import Draft
+from surecount.model.refusals import INCOMPLETE, NO_LEDGER, RECORDS_GONE, REJECTS_GONE, UNAUDITED
 from surecount.operate.amend import close_findings
 from surecount.operate.amend.close_books import verdict_of_period
 from surecount.operate.amend.period_rows import FromView

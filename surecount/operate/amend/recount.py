@@ -44,6 +44,7 @@ from surecount.history.zones import rules_in
 from surecount.model.config import Pipeline
 from surecount.model.config.kept_rules import following
 from surecount.model.config.stored import config_of
+from surecount.model.refusals import check_codes
 from surecount.operate.amend import (
     counting,
     recount_copies,
@@ -183,8 +184,7 @@ def recount(
 def check_options(pipeline: Pipeline, options: Options) -> None:
     """Raise SurecountError for wrong usage."""
     check_reason(options.reason, "say why the numbers change")
-    if unknown := [code for code in options.accept if code not in consent.CODES]:
-        raise SurecountError(f"--accept {unknown[0]}: no such code", f"a recount has {', '.join(consent.CODES)}")
+    check_codes("recount", options.accept)
     ranges(pipeline, options.since, options.until, options.aggregates, options.zone)
 
 

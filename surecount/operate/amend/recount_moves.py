@@ -16,7 +16,7 @@ from surecount.history import run_code
 from surecount.history.deletions.outputs import deleted_from
 from surecount.history.evidence.doubts import Doubt
 from surecount.history.evidence.rules import Rules, countings
-from surecount.history.journal.entries import TAKES_OUT, Origin, offsets
+from surecount.history.journal.entries import Origin, offsets
 from surecount.history.journal.log import Journal
 from surecount.history.kept import CommittedFates
 from surecount.history.log import KafkaLog, OnProgress
@@ -25,6 +25,7 @@ from surecount.history.periods.bounds import shown, zone_of
 from surecount.history.scope import Scope
 from surecount.history.versions import History, aggregate_versions
 from surecount.model.config import Pipeline
+from surecount.model.refusals import TAKES_OUT
 from surecount.model.spec import FOREVER
 from surecount.operate.amend import recount_failures, recount_rejects
 from surecount.operate.amend.counting import Tally

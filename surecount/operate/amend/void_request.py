@@ -14,17 +14,20 @@ from surecount.answers.explain import records
 from surecount.answers.explain.collecting import Topics
 from surecount.cluster.kafka import topics
 from surecount.errors import SurecountError
-from surecount.history.evidence.once import COPIES
 from surecount.history.journal.entries import EventId, Origin
 from surecount.history.log import KafkaLog
 from surecount.model.config import Pipeline
+from surecount.model.refusals import (
+    COPIES,
+    NOT_FOUND,
+    RECORDS_GONE,
+    check_codes,
+)
 from surecount.model.spec import Field
 
 MOST = 10_000
 """The ids and origins of one command. They are all in one record of the journal."""
 MOST_REASON = 500
-NOT_FOUND = "not_found"
-RECORDS_GONE = "records_gone"
 
 GivenId = str | int | Sequence[str | int]
 
@@ -77,10 +80,7 @@ def request(
         raise SurecountError(what, f"give up to {MOST:,} at a time; for more, add a filter and run `surecount recount`")
     if not reason.strip() or len(reason) > MOST_REASON or not _is_unicode(reason):
         raise SurecountError(f"a void needs a reason of up to {MOST_REASON} characters", "give --reason TEXT")
-    if unknown := [code for code in accept if code not in (NOT_FOUND, RECORDS_GONE, COPIES)]:
-        raise SurecountError(
-            f"--accept {unknown[0]}: void has no such refusal", f"it has only {NOT_FOUND}, {RECORDS_GONE} and {COPIES}"
-        )
+    check_codes("void", accept)
     fields = pipeline.source.id_fields
     if ids and not fields:
         raise SurecountError(

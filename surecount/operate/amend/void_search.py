@@ -19,7 +19,8 @@ from surecount.history.journal.log import Journal
 from surecount.history.kept import scan_kept
 from surecount.history.partitions import Partitions, between
 from surecount.model.config import Pipeline
-from surecount.operate.amend.void_request import NOT_FOUND, RECORDS_GONE, Request, id_text, origin_text
+from surecount.model.refusals import NOT_FOUND, RECORDS_GONE
+from surecount.operate.amend.void_request import Request, id_text, origin_text
 
 _NAMED = 5
 _MOST_PRINTS = 2_000

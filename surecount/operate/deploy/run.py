@@ -7,7 +7,6 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from surecount.cluster.flink.accepted import FAILS_TRIAL
 from surecount.cluster.flink.code import check_decode, users_code
 from surecount.cluster.flink.launchers import is_application
 from surecount.cluster.flink.rest import Flink
@@ -22,7 +21,6 @@ from surecount.history.evidence.rules import WINDOW
 from surecount.history.generations import runs_of
 from surecount.history.journal import removals
 from surecount.history.journal import topic_plan as journal_plan
-from surecount.history.journal.entries import TAKES_OUT
 from surecount.history.journal.generations import check_not_outdated
 from surecount.history.journal.log import Journal
 from surecount.history.journal.reading import read_decided, read_journal
@@ -33,6 +31,7 @@ from surecount.history.retired import with_retired
 from surecount.history.versions import NO_PAST
 from surecount.history.zones import with_rules_of_job
 from surecount.model.config import Job, Pipeline
+from surecount.model.refusals import FAILS_TRIAL, TAKES_OUT, check_codes
 from surecount.model.spec import MAX_EVENT_TIME_MS
 from surecount.operate.amend import recount
 from surecount.operate.amend.moves import consent
@@ -72,7 +71,7 @@ class DeployOptions:
     def check(self, pipeline: Pipeline) -> None:
         """Raise SurecountError for wrong usage."""
         self.since_ms(pipeline)
-        switching.check_codes(self.accept)
+        check_codes("deploy", self.accept)
         if self.reason is not None:
             check_reason(self.reason, "say why the pipeline changes")
         most = pipeline.state.max_parallelism

@@ -9,7 +9,6 @@ from collections.abc import Callable, Collection, Mapping
 from dataclasses import replace
 
 from surecount._util import clock
-from surecount._util.accepted_checks import check_names
 from surecount.answers.view import reports
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.kafka.admin import Admin
@@ -17,6 +16,7 @@ from surecount.cluster.kafka.patterns import resolved
 from surecount.cluster.kafka.spool_positions import positions
 from surecount.errors import SurecountError
 from surecount.model.config import Job, Kafka, Pipeline
+from surecount.model.refusals import check_codes
 from surecount.operate.doctor import ask_flink, ask_journal, ask_kafka, lost_state, topic_ids
 from surecount.operate.doctor.ask_rights import lacking, transactional_ids
 from surecount.operate.doctor.checks import BEFORE_START, CHECKS
@@ -42,7 +42,7 @@ def diagnose(
     A check that an error keeps from looking is tried again, and is then ``broken``. So is one that may not look,
     unless ``accept`` has its code. Raises SurecountError if the pipeline's own Kafka, or Flink, does not answer.
     """
-    check_names(accept, [check.id for check in CHECKS])
+    check_codes("doctor", accept, [check.id for check in CHECKS])
 
     def look() -> Facts:
         flink.free_slots()

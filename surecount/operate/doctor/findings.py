@@ -6,9 +6,12 @@ from collections.abc import Callable, Collection, Iterable
 from dataclasses import asdict, dataclass, field, replace
 from typing import Any, Literal
 
-from surecount._util import accepted_checks
 from surecount.cluster.flink.launchers import for_application
 from surecount.cluster.flink.subtasks import Subtasks
+from surecount.model.refusals import (
+    accepts_unchecked,
+    unchecked_code,
+)
 from surecount.operate.doctor.applications import is_of_application
 from surecount.operate.doctor.facts import Broken, Facts, Hidden, Unknown, UnknownFactError
 
@@ -61,8 +64,8 @@ def alarming(findings: Iterable[Finding], accept: Collection[str]) -> list[Findi
     """The findings for a command that must not succeed without each check, unless it is to ``accept`` that."""
     judged = []
     for finding in findings:
-        if finding.is_hidden and not accepted_checks.is_accepted(finding.check, accept):
-            fix = _HIDDEN_FIX.format(code=accepted_checks.code_of(finding.check))
+        if finding.is_hidden and not accepts_unchecked(finding.check, accept):
+            fix = _HIDDEN_FIX.format(code=unchecked_code(finding.check))
             judged.append(replace(finding, state="broken", mend=fix))
         else:
             judged.append(finding)

@@ -8,7 +8,6 @@ from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 
 from surecount._util import clock
-from surecount._util.accepted_checks import check_names
 from surecount._util.wording import plural
 from surecount.answers.view.reports import read_all
 from surecount.cluster.flink import metrics
@@ -19,9 +18,10 @@ from surecount.cluster.flink.snapshots import Folders, kept_reader
 from surecount.cluster.kafka.refusals import mend_of
 from surecount.cluster.kafka.topics import ids_of
 from surecount.cluster.local.own_client import environment_for
-from surecount.errors import UNCHECKED, SurecountError
+from surecount.errors import SurecountError
 from surecount.history.cuts.checkpointed_output import left_unwritten
 from surecount.model.config import Job, Kafka, Pipeline
+from surecount.model.refusals import UNCHECKED, check_codes
 from surecount.operate.doctor import flow_rules, replicas, topic_ids
 from surecount.operate.doctor.ask_flink import job_facts
 from surecount.operate.doctor.ask_kafka import or_unknown
@@ -62,7 +62,7 @@ def of_jobs(
     A check that an error keeps from looking is tried again, and is then a problem, unless the job has another one.
     So is a check that may not look, unless ``accept`` has its code.
     """
-    check_names(accept, CHECKS)
+    check_codes("status", accept, CHECKS)
     checked = confirmed(lambda: _check_all(flink, names), lambda jobs: any(is_blind(findings) for _, findings in jobs))
     return [_health(job, alarming(findings, accept)) for job, findings in checked]
 

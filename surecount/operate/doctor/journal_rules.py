@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from surecount._util.wording import plural
-from surecount.cluster.flink.accepted import JOURNAL_MOVED
 from surecount.cluster.kafka.topic_rules import risks
 from surecount.history.evidence.input.lost_books import JOURNAL_FIX
 from surecount.history.journal import advice
 from surecount.history.journal.entries import Span
 from surecount.history.journal.log import Journal
 from surecount.history.journal.topics import faults
+from surecount.model.refusals import JOURNAL_MOVED
 from surecount.operate.doctor.facts import Facts, Flow, JournalFacts, Unknown, UnknownFactError, require
 from surecount.operate.doctor.findings import Finding
 from surecount.operate.doctor.formatting import first_few

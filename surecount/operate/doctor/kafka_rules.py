@@ -7,7 +7,6 @@ from dataclasses import replace
 from functools import wraps
 
 from surecount._util.wording import plural
-from surecount.cluster.flink.accepted import ACCEPTABLE
 from surecount.cluster.flink.run_ledger import Run
 from surecount.cluster.kafka.partition import TopicPartition
 from surecount.cluster.kafka.rights import principal, written_by
@@ -15,6 +14,7 @@ from surecount.cluster.kafka.settings import HEADROOM_BYTES, Cluster, Topic
 from surecount.cluster.kafka.topic_rules import AHEAD_MS, APPLY, largest_batches, output_faults, output_names
 from surecount.errors import SurecountError
 from surecount.model.config import format_duration
+from surecount.model.refusals import COMPACTED_SOURCE, kind_of_start
 from surecount.operate.doctor import certificates
 from surecount.operate.doctor.facts import Facts, Hidden, KafkaFacts, Unknown, UnknownFactError, require
 from surecount.operate.doctor.findings import Finding, Rule, unchecked
@@ -26,8 +26,6 @@ INTERNAL = (TRANSACTION_STATE, CONSUMER_OFFSETS)
 
 ENOUGH_BROKERS = 3
 
-COMPACTED = "compacted_source"
-"""The ``--accept`` code for compacted raw topics."""
 
 ANY_AHEAD_MS = 86_400_000
 """A higher limit is as good as none. Before Kafka 4.0 the default was 292 million years."""
@@ -280,14 +278,14 @@ def raw_topics(facts: Facts) -> Iterator[Finding]:
 def _raw(facts: Facts, topic: Topic) -> Iterator[Finding]:
     policy = topic.config.get("cleanup.policy", "delete")
     if "compact" in policy:
-        accepted = facts.accepts(COMPACTED)
+        accepted = facts.accepts(COMPACTED_SOURCE)
         yield Finding(
             "warn" if accepted else "fail",
             f"{topic.name} has cleanup.policy={policy}: it may delete older records of a key before "
             f"they are read or audited{', which was accepted' if accepted else ''}",
             f"`{APPLY} --alter-sources` sets cleanup.policy=delete on {topic.name}, so that retention deletes its old "
-            f"records; or accept it with --accept {COMPACTED} at the next start: "
-            f"{ACCEPTABLE[COMPACTED]}",
+            f"records; or accept it with --accept {COMPACTED_SOURCE} at the next start: "
+            f"{kind_of_start(COMPACTED_SOURCE).if_accepted}",
         )
     arrival = facts.pipeline.source.event_time == "kafka" and topic.timestamp_type == "LogAppendTime"
     if arrival:

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from surecount._util.wording import plural
-from surecount.cluster.flink.accepted import TIMES_IN_1970
 from surecount.errors import SurecountError
 from surecount.model.config import Pipeline
+from surecount.model.refusals import TIMES_IN_1970
 from surecount.model.registry.client import Client
 from surecount.operate.doctor.facts import Facts, Sampled, Unknown, require
 from surecount.operate.doctor.findings import Finding

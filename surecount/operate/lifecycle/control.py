@@ -11,7 +11,6 @@ from surecount._util import clock
 from surecount._util.waiting import WaitTimeoutError
 from surecount.answers.view import places
 from surecount.answers.view.memory import memories_of
-from surecount.cluster.flink.accepted import FAILS_TRIAL, check_accepted
 from surecount.cluster.flink.launch import WaitingClient
 from surecount.cluster.flink.launchers import refuse_on_application, refuse_own_jobs
 from surecount.cluster.flink.rest import Flink, FlinkJob
@@ -28,6 +27,7 @@ from surecount.history.journal.log import Journal
 from surecount.history.journal.reading import DamagedError, read_journal
 from surecount.history.ledger import history
 from surecount.model.config import Job, Pipeline
+from surecount.model.refusals import FAILS_TRIAL, check_codes
 from surecount.operate.doctor import Row, check_start, refuse_failed
 from surecount.operate.lifecycle import placing
 from surecount.operate.lifecycle.failing import FailingError, await_checkpoint
@@ -70,7 +70,7 @@ def prepare(
     name runs that is not in the run ledger, or if state has another placement. ``accepted`` has the codes of refusals
     to ignore. Without a ``parallelism``, each job takes that of its last run. One that a job cannot use gets a note.
     """
-    check_accepted(accepted)
+    check_codes("start", accepted)
     refuse_on_application(flink)
     check_pipeline(pipeline, on_note)
     refuse_lost_input(pipeline, flink, accepted, on_note)

@@ -9,19 +9,17 @@ import re
 from collections.abc import Collection, Sequence
 from typing import NamedTuple
 
-from surecount.cluster.flink.accepted import check_accepted
 from surecount.cluster.flink.launchers import APPLICATION, FLINK_RUN, launcher_of
 from surecount.cluster.flink.run_ledger import Run
 from surecount.cluster.flink.snapshots import Snapshot, uid_prefix_of
 from surecount.errors import SurecountError
 from surecount.model.config.generations import REBUILD
+from surecount.model.refusals import NOT_NEWEST, Refusal, check_codes
 from surecount.operate.lifecycle.restore import LATEST
-from surecount.operate.lifecycle.restore_rules import Refusal
 
 LAST_STATE = "KUBERNETES_OPERATOR_LAST_STATE"
 """The operator's savepoint path for a job that is to restore a checkpoint from its data of high availability."""
 
-_NOT_NEWEST = "not_newest"
 _SNAPSHOT_FIELD = "spec.job.initialSavepointPath"
 
 
@@ -59,7 +57,7 @@ def acceptance(arguments: Collection[str], earlier: Sequence[Run]) -> Acceptance
     codes = []
     for argument in arguments:
         code, is_numbered, wanted_number = argument.partition("@")
-        check_accepted([code])
+        check_codes("start", [code])
         counts = wanted_number == str(number) if is_numbered else code not in spent
         if counts and code not in codes:
             codes.append(code)
@@ -68,21 +66,21 @@ def acceptance(arguments: Collection[str], earlier: Sequence[Run]) -> Acceptance
 
 def check_from_nothing(name: str, written: Collection[str], newest: str | None, accepted: Collection[str]) -> None:
     """Refuse a start without state, if there are ``written`` output topics or the ``newest`` snapshot of a run."""
-    if _NOT_NEWEST in accepted or not (written or newest):
+    if NOT_NEWEST in accepted or not (written or newest):
         return
     if written:
         why = f"{', '.join(sorted(written))} has records of an earlier run, which it would write again"
     else:
         why = "an earlier run has state, with records that Kafka may have deleted since"
     cure = f"start it from {newest or 'the newest savepoint or checkpoint of that run'}; to count again, {REBUILD}"
-    raise SurecountError(str(Refusal(_NOT_NEWEST, f"{name} is started without state, but {why}", cure)), exit_code=1)
+    raise SurecountError(str(Refusal(NOT_NEWEST, f"{name} is started without state, but {why}", cure)), exit_code=1)
 
 
 def check_unrecorded(name: str, snapshot: Snapshot, runs: Sequence[Run], accepted: Collection[str]) -> None:
     """Refuse a snapshot that none of the ``runs`` has made, if one of them began later."""
-    if runs and snapshot.at_ms < runs[-1].started_ms and _NOT_NEWEST not in accepted:
+    if runs and snapshot.at_ms < runs[-1].started_ms and NOT_NEWEST not in accepted:
         refusal = Refusal(
-            _NOT_NEWEST,
+            NOT_NEWEST,
             f"{snapshot.path} is of no run of {name} in the run ledger, and older than run {runs[-1].number}",
             "start from the newest snapshot in `surecount snapshots PIPELINE`",
         )

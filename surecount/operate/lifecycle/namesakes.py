@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
-from surecount.cluster.flink.accepted import NAMESAKE
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.flink.run_ledger import Ledger
 from surecount.cluster.flink.snapshots import Folders
@@ -14,8 +13,8 @@ from surecount.cluster.kafka.partition import TopicPartition
 from surecount.errors import SurecountError
 from surecount.model.config import Job, Pipeline
 from surecount.model.config.generations import REBUILD
+from surecount.model.refusals import NAMESAKE, Refusal, refuse
 from surecount.operate.doctor.formatting import first_few
-from surecount.operate.lifecycle.restore_rules import Refusal
 
 _SHOWN = 3
 
@@ -34,9 +33,7 @@ def refuse_namesakes(
         return
     prefixes = [job.transactional_id_prefix() for job in new]
     known = transactions(pipeline.kafka, environment, prefixes)
-    found = [refusal for job in new for refusal in unknown_to_ledger(job, _committed(job), known)]
-    if found:
-        raise SurecountError("\n".join(map(str, found)), exit_code=1)
+    refuse(refusal for job in new for refusal in unknown_to_ledger(job, _committed(job), known))
 
 
 def _committed(job: Job) -> dict[TopicPartition, int]:

@@ -17,7 +17,6 @@ from confluent_kafka import Message
 from surecount._util.temporary import Folder
 from surecount._util.wording import plural
 from surecount.cluster.flink import code
-from surecount.cluster.flink.accepted import ACCEPTABLE, FAILS_TRIAL
 from surecount.cluster.flink.run_ledger import Ledger, Run
 from surecount.cluster.flink.snapshots import Folders
 from surecount.cluster.kafka import patterns
@@ -27,6 +26,7 @@ from surecount.errors import Retry, SurecountError
 from surecount.history.defaults import continuing
 from surecount.history.log import newest_records
 from surecount.model.config import Job, Pipeline
+from surecount.model.refusals import FAILS_TRIAL, Refusal
 from surecount.operate.lifecycle.trial import CrashError, NotImportedError, TrialError, Verdicts, verdicts_of
 
 TRIED = 1_000
@@ -158,4 +158,4 @@ class _Trial:
 
 
 def _refusal(problem: str, fix: str) -> SurecountError:
-    return SurecountError(problem, f"{fix}\n  → or --accept {FAILS_TRIAL}: {ACCEPTABLE[FAILS_TRIAL]}", exit_code=1)
+    return SurecountError(problem, Refusal(FAILS_TRIAL, problem, fix).ways_out(), exit_code=1)

@@ -8,7 +8,6 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from surecount.cluster.flink.accepted import JOURNAL_MOVED, check_accepted
 from surecount.cluster.flink.access import prove_ledgers
 from surecount.cluster.flink.code import check_decode
 from surecount.cluster.flink.rest import Flink
@@ -24,13 +23,13 @@ from surecount.history import modes
 from surecount.history.journal import topics as journal_topics
 from surecount.history.journal.reading import read_decided
 from surecount.model.config import Job, Pipeline
+from surecount.model.refusals import JOURNAL_MOVED, Refusal, check_codes, refuse
 from surecount.operate.lifecycle import backup_journal, control, recover_journal
 from surecount.operate.lifecycle.backup import SAVEPOINTS, Backup, JobBackup, folder_of
 from surecount.operate.lifecycle.life import OnNote, log_note
 from surecount.operate.lifecycle.offset_translation import translate
 from surecount.operate.lifecycle.recover_plan import Plan, Translations, plan
 from surecount.operate.lifecycle.restore import find
-from surecount.operate.lifecycle.restore_rules import Refusal
 
 
 def bring_files(folder: Folder, backup: Backup, to: Path) -> list[Path]:
@@ -218,12 +217,8 @@ class Recovery:
                 kept.copy_events(ledger)
 
     def _check_plan(self, made: Plan, accepted: Collection[str]) -> None:
-        check_accepted(accepted)
-        if left := [refusal for refusal in made.refusals if refusal.code not in accepted]:
-            lines = "\n".join(dict.fromkeys(map(str, left)))
-            raise SurecountError(
-                f"recovering {self.pipeline.name} would lose records or count them twice:\n{lines}", exit_code=1
-            )
+        check_codes("recover", accepted)
+        refuse(made.refusals, accepted, f"recovering {self.pipeline.name} would lose records or count them twice:")
 
     def _jobs(self) -> dict[Job, JobBackup]:
         return {self.pipeline.job(short_name): one for short_name, one in self.backup.jobs.items()}

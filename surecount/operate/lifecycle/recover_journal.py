@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
 
-from surecount.cluster.flink.accepted import JOURNAL_AHEAD, JOURNAL_MOVED
 from surecount.cluster.flink.storage import Folder
 from surecount.cluster.kafka import topics
 from surecount.errors import SurecountError
@@ -14,11 +13,11 @@ from surecount.history.journal.log import Journal
 from surecount.history.journal.reading import DamagedError, read_decided, read_journal
 from surecount.model.config import Pipeline
 from surecount.model.config.generations import REBUILD
+from surecount.model.refusals import JOURNAL_AHEAD, JOURNAL_MOVED, Refusal
 from surecount.operate.doctor.formatting import first_few
 from surecount.operate.lifecycle import backup as backups
 from surecount.operate.lifecycle import backup_journal
 from surecount.operate.lifecycle.offset_translation import Fingerprint, Translation
-from surecount.operate.lifecycle.restore_rules import Refusal
 
 
 def present(pipeline: Pipeline, kept: Journal) -> Journal | Refusal:

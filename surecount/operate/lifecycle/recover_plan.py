@@ -9,9 +9,9 @@ from surecount._util.wording import plural
 from surecount.cluster.kafka.partition import TopicPartition
 from surecount.cluster.kafka.settings import Topic
 from surecount.model.config import Job, Pipeline
+from surecount.model.refusals import BEGINNING_UNKNOWN, IDS_MOVED, RECORDS_GONE, SEVERAL_PLACES, WRITTEN_AGAIN, Refusal
 from surecount.operate.lifecycle.backup import Backup
 from surecount.operate.lifecycle.offset_translation import Fingerprint, Translation
-from surecount.operate.lifecycle.restore_rules import Refusal
 
 
 @dataclass
@@ -94,7 +94,7 @@ def _plan_input(made: Plan, job: Job, fingerprint: Fingerprint, found: Translati
             f"{where}: the {plural(len(fingerprint.before), 'records')} before it occur "
             f"{plural(len(found.at), 'times')}, also at this offset"
         )
-        made.refusals.append(Refusal("several_places", why, "make sure that the topic kept its offsets"))
+        made.refusals.append(Refusal(SEVERAL_PLACES, why))
     elif found.at:
         why = (
             f"{where}: the {plural(len(fingerprint.before), 'records')} before it occur "
@@ -109,11 +109,11 @@ def _plan_input(made: Plan, job: Job, fingerprint: Fingerprint, found: Translati
                 f"the partition has {plural(found.records, 'records')} from "
             )
             why += f"offset {found.first} on, and it is unknown which of them were counted"
-            made.refusals.append(Refusal("beginning_unknown", why, "restore only the records after the backup"))
+            made.refusals.append(Refusal(BEGINNING_UNKNOWN, why))
     elif not found.records:
         moved[fingerprint.topic_partition] = found.first
         hint = "restore or mirror the topic, and recover again, to count the records after the backup"
-        made.refusals.append(Refusal("records_gone", f"{where}: the partition is empty", hint))
+        made.refusals.append(Refusal(RECORDS_GONE, f"{where}: the partition is empty", hint))
     else:
         why = (
             f"{where}: the {plural(len(fingerprint.before), 'records')} before it are not among the {found.records:,} "
@@ -127,10 +127,9 @@ def _moved_ids(reads: Collection[Fingerprint], moved: Mapping[TopicPartition, in
     for fingerprint in reads:
         if moved.get(fingerprint.topic_partition, fingerprint.offset) != fingerprint.offset:
             yield Refusal(
-                "ids_moved",
+                IDS_MOVED,
                 f"{fingerprint} is now offset {moved[fingerprint.topic_partition]}, and without source.event_id the "
                 "offset is a record's id: new records would count as duplicates",
-                "restore the topic with its offsets",
             )
             return
 
@@ -154,7 +153,7 @@ def _plan_output(made: Plan, fingerprint: Fingerprint, found: Translation | None
     """Check that an output partition ends at the backup: the job will write later records again."""
     where = f"{fingerprint.topic} partition {fingerprint.partition}"
     # Readers would see duplicates. If another job of the pipeline reads the topic, it would count them.
-    code = "copy_differs" if read_by_us else "written_again"
+    code = "copy_differs" if read_by_us else WRITTEN_AGAIN
     if found is not None and len(found.at) == 1:
         if found.after:
             why = f"{where}: {plural(found.after, 'records were')} written after the backup, and would be written again"

@@ -10,7 +10,6 @@ from pathlib import Path
 
 from surecount._util import clock
 from surecount._util.wording import agreeing, plural
-from surecount.cluster.flink.accepted import TIMES_IN_1970
 from surecount.cluster.flink.code import check_decode
 from surecount.cluster.kafka.patterns import resolved
 from surecount.engine.decoding.samples import Sample, binary_number, likely_unit, sample_of
@@ -19,6 +18,7 @@ from surecount.errors import SurecountError
 from surecount.fates.rejects.reading import Reject
 from surecount.history.log import first_records
 from surecount.model.config import Pipeline
+from surecount.model.refusals import TIMES_IN_1970
 from surecount.model.registry.schemas import UnavailableError
 from surecount.operate.lifecycle.trial import TrialError, rejects_of
 

@@ -1,50 +1,43 @@
 """Rules for starting a job from a snapshot, so that no record is lost or counted twice. Pure.
 
-Each refusal has a code. Those in ``ACCEPTABLE`` can be overridden with ``--accept CODE``, which the run ledger records.
+The codes are in :mod:`surecount.model.refusals`. The run ledger records those that ``--accept`` has overridden.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass
 
 from surecount.cluster.flink import placement_rules
-from surecount.cluster.flink.accepted import ACCEPTABLE, NAMESAKE, accepts
 from surecount.cluster.flink.launchers import APPLICATION, IN_DEPLOYMENT, launcher_of
 from surecount.cluster.flink.run_ledger import Run
 from surecount.cluster.flink.snapshots import Committable, Snapshot, lineage
 from surecount.cluster.flink.transactions import Outcome
 from surecount.cluster.kafka.markers import may_be_markers
 from surecount.cluster.kafka.partition import TopicPartition
-from surecount.errors import SurecountError
 from surecount.model import misfits
 from surecount.model.config import Job, Pipeline
 from surecount.model.config.generations import REBUILD
 from surecount.model.config.rules_of_state import rules_of
 from surecount.model.config.topic_patterns import matches
 from surecount.model.misfits import NO_AGGREGATES, Aggregates
+from surecount.model.refusals import (
+    DRAINED,
+    NAMESAKE,
+    NOT_NEWEST,
+    PARALLELISM,
+    RECORDS_GONE,
+    TOPIC_MADE_ANEW,
+    TRANSACTIONS_GONE,
+    UNCHECKED,
+    Refusal,
+    refuse,
+)
 
 EARLIEST = -2
 """The connector's marker for a partition without a record read, if the source began at the earliest offset."""
 
 _UPGRADE_MS = 3_600_000
 """A run that has a checkpoint so long after its start, and two intervals more, is no failed upgrade."""
-
-_TRANSACTIONS_GONE = "transactions_gone"
-
-
-@dataclass(frozen=True)
-class Refusal:
-    """A reason why a job must not start from a snapshot, with a hint what to do."""
-
-    code: str
-    message: str
-    hint: str
-
-    def __str__(self) -> str:
-        if self.code in ACCEPTABLE:
-            return f"{self.message}\n  → {self.hint}\n  → or --accept {self.code}: {ACCEPTABLE[self.code]}"
-        return f"{self.message}\n  → {self.hint}"
 
 
 def check_restore(
@@ -87,17 +80,13 @@ def check_restore(
         *_misfits(pipeline, job, snapshot.run, runs, _before_upgrade(snapshot, runs)),
         *_placement(pipeline, job, snapshot.run),
     ]
-    if left := [refusal for refusal in refusals if not accepts(accepted, refusal.code)]:
-        raise SurecountError(
-            f"{job.name} cannot continue exactly from {snapshot.path}:\n" + "\n".join(map(str, left)),
-            exit_code=1,
-        )
+    refuse(refusals, accepted, f"{job.name} cannot continue exactly from {snapshot.path}:")
 
 
 def _order(snapshot: Snapshot, newest: Snapshot | None) -> Iterator[Refusal]:
     if newest is not None and snapshot.path != newest.path:
         yield Refusal(
-            "not_newest",
+            NOT_NEWEST,
             f"it is {_named(snapshot)}, but {_named(newest)} is newer",
             f"start from {newest.path}",
         )
@@ -106,9 +95,8 @@ def _order(snapshot: Snapshot, newest: Snapshot | None) -> Iterator[Refusal]:
 def _drained(snapshot: Snapshot, job: Job) -> Iterator[Refusal]:
     if snapshot.drained and job.kind == "aggregate" and not snapshot.keeps_drain:
         yield Refusal(
-            "drained",
+            DRAINED,
             "a release up to 0.5.0 has taken it with --drain, and has not kept which windows that closed",
-            "start from a snapshot that was taken without --drain",
         )
 
 
@@ -120,10 +108,9 @@ def _named(snapshot: Snapshot) -> str:
 def _unchecked(job: Job) -> Iterator[Refusal]:
     kafka, names = job.reads
     yield Refusal(
-        "unchecked",
+        UNCHECKED,
         f"{kafka.bootstrap_servers} does not answer, so it is unknown whether {', '.join(names)} still holds the "
         "records to read next",
-        "wait until the cluster is back",
     )
 
 
@@ -168,7 +155,7 @@ def _offsets(
             continue
         if (topic, partition) not in available:
             yield Refusal(
-                "topic_made_anew",
+                TOPIC_MADE_ANEW,
                 f"{topic} partition {partition} no longer exists, and offset {offset} is to be read next",
                 "add the missing partitions to the topic",
             )
@@ -179,17 +166,15 @@ def _offsets(
         # Other offsets below 0 are markers too, for partitions without a known position.
         if 0 <= offset < low and not may_be_markers(low - offset, high - low, in_transactions=topic in own):
             yield Refusal(
-                "records_gone",
+                RECORDS_GONE,
                 f"{topic} partition {partition}: offsets {offset} to {low - 1} are deleted, {low - offset:,} that the "
                 "job has not read",
-                "restore them from a mirror; in future, set retention.ms longer than any outage",
             )
         if offset > high:
             yield Refusal(
-                "topic_made_anew",
+                TOPIC_MADE_ANEW,
                 f"{topic} partition {partition}: offset {offset} is to be read next, but the partition ends at {high}: "
                 "the topic was deleted and created again, or lost records",
-                f"restore the topic; or {REBUILD}",
             )
 
 
@@ -202,7 +187,7 @@ def _recreated_topics(snapshot: Snapshot, ids: Mapping[str, str]) -> Iterator[Re
         if not skipped:
             continue
         yield Refusal(
-            "topic_made_anew",
+            TOPIC_MADE_ANEW,
             f"{topic} was deleted and created again, and its records before offset {', '.join(skipped)} would be "
             "skipped",
             f"{REBUILD}; if the topic lacks the history, use `surecount recover`",
@@ -216,14 +201,14 @@ def _transactions(snapshot: Snapshot, outcomes: Mapping[Committable, Outcome]) -
     advice = "In future, keep the output topics for longer than any outage"
     if lost:
         yield Refusal(
-            _TRANSACTIONS_GONE,
+            TRANSACTIONS_GONE,
             "it has to write aborted transactions again, but Kafka has deleted their records: "
             + _first(lost, "aborted"),
             f"`surecount audit` names the missing results, and `surecount recount` restores their numbers. {advice}",
         )
     if unknown and not _has_committed_all(snapshot.run):
         yield Refusal(
-            _TRANSACTIONS_GONE,
+            TRANSACTIONS_GONE,
             "it has to commit transactions that Kafka may have aborted: "
             + _first(unknown, "no longer known to the brokers, and not found in its topic"),
             f"`surecount recount` of the windows that closed last makes their numbers right in both cases. {advice}",
@@ -246,7 +231,7 @@ def statement(snapshot: Snapshot | None, accepted: Collection[str]) -> dict[str,
     It is empty if there is nothing to tell, so that a value in the user's own environment has no effect.
     """
     stated = ""
-    if snapshot is not None and _TRANSACTIONS_GONE in accepted:
+    if snapshot is not None and TRANSACTIONS_GONE in accepted:
         stated = f"{snapshot.id}:lost"
     elif snapshot is not None and _has_committed_all(snapshot.run):
         stated = f"{snapshot.id}:committed"
@@ -263,9 +248,8 @@ def _parallelism(pipeline: Pipeline, was: int, parallelism: int) -> Iterator[Ref
         )
     if parallelism > pipeline.state.max_parallelism:
         yield Refusal(
-            "parallelism",
+            PARALLELISM,
             f"parallelism {parallelism} exceeds state.max_parallelism = {pipeline.state.max_parallelism}",
-            f"set --parallelism between 1 and {pipeline.state.max_parallelism}",
         )
 
 
@@ -289,7 +273,7 @@ def _namesake(
     A source commits its offsets only after a checkpoint is complete. The rule is skipped after a start from an older
     snapshot and after a recovery from a backup, because earlier runs may have committed higher offsets there.
     """
-    if not runs or "not_newest" in runs[-1].accepted or newest.moved or newest.recovery_number:
+    if not runs or NOT_NEWEST in runs[-1].accepted or newest.moved or newest.recovery_number:
         return
     ahead = [
         f"{topic} partition {partition}: {offset}, but {newest.offsets[topic, partition]} in {newest.path}"

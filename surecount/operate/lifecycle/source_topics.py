@@ -13,6 +13,7 @@ from surecount.errors import SurecountError
 from surecount.history.evidence.input import compaction
 from surecount.history.generations import runs_of
 from surecount.model.config import Pipeline
+from surecount.model.refusals import COMPACTED_SOURCE
 
 
 def alter(pipeline: Pipeline, partitions: int, flink: Flink | None, on_note: OnNote) -> list[Planned]:
@@ -26,7 +27,7 @@ def alter(pipeline: Pipeline, partitions: int, flink: Flink | None, on_note: OnN
         runs = runs_of(pipeline.name, pipeline.generation, flink, pipeline.reading_job.short_name) if flink else []
     except SurecountError:
         savepoints, runs = None, []
-    is_accepted = any(compaction.COMPACTED_SOURCE in run.accepted for run in runs)
+    is_accepted = any(COMPACTED_SOURCE in run.accepted for run in runs)
 
     def look() -> set[str]:
         return {gap.where for gap in compaction.look(resolved(pipeline), savepoints, runs)}

@@ -12,7 +12,6 @@ from surecount._util.clock import now_ms
 from surecount._util.temporary import Folder
 from surecount._util.wording import plural
 from surecount.cluster.flink import job_jars, placement_rules, zone_rules
-from surecount.cluster.flink.accepted import accepts, check_accepted
 from surecount.cluster.flink.client import versions
 from surecount.cluster.flink.code import (
     can_place_evenly,
@@ -43,6 +42,11 @@ from surecount.model.config import Job, Pipeline
 from surecount.model.config.generations import REBUILD
 from surecount.model.config.kept_rules import KeptRules, kept
 from surecount.model.config.stored import config_of
+from surecount.model.refusals import (
+    UNREAD_RECORDS,
+    accepts_unchecked,
+    check_codes,
+)
 from surecount.model.spec import EVEN, HASHED
 from surecount.operate.lifecycle.placing import runs_with_buckets
 from surecount.operate.lifecycle.restore import LATEST, find, first_offsets, ids_of_topics, last_offsets
@@ -106,7 +110,7 @@ def submit(
     UnsettledError if it is unknown whether Flink has accepted the job.
     """
     job = job or pipeline.aggregate_job
-    check_accepted(accepted)
+    check_codes("start", accepted)
     if code is None:
         check_decode(pipeline_file, pipeline)
     on_step(Step.CHECKING.of(job.name))
@@ -388,7 +392,7 @@ def offset_resets(job: Job, run: Run) -> list[str]:
     try:
         available = topics.offsets(*patterns.reads(job))
     except SurecountError:
-        if accepts(run.accepted, "unchecked"):
+        if accepts_unchecked(UNREAD_RECORDS, run.accepted):
             return []
         raise
     return resets(run.offsets, available)

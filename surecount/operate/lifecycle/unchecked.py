@@ -7,20 +7,25 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from surecount._util import accepted_checks
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.local.stack import Stack
 from surecount.errors import DeniedError, SurecountError
 from surecount.history.cuts.aborted_results import undecided_output
 from surecount.history.cuts.checkpointed_output import left_unwritten
 from surecount.model.config import Pipeline
+from surecount.model.refusals import (
+    accepts_unchecked,
+    check_codes,
+    is_unchecked,
+    unchecked_code,
+)
 from surecount.operate.lifecycle.clusters import cluster_if_any, flink_url
 
 if TYPE_CHECKING:
     from surecount.audit.books.report import Report
 
 NO_LEDGER = "the cluster's run ledger cannot be read"
-_COMMITTED = "committed_output"
+COMMITTED_OUTPUT = "committed_output"
 """The one check of ``view --once``. ``status`` has it, too."""
 
 
@@ -47,7 +52,7 @@ def unwritten_output(
 
     A view needs no Flink and no right to transactions. Without them, Kafka has to show that nothing is left to commit.
     """
-    accepted_checks.check_names(accept, [_COMMITTED])
+    check_codes("view --once", filter(is_unchecked, accept), [COMMITTED_OUTPUT])
     try:
         return left_unwritten(pipeline, pipeline.aggregate_job, Flink(flink_url(directory, flink)))
     except SurecountError as error:
@@ -59,10 +64,10 @@ def unwritten_output(
             why, cure = "no cluster is named", "name the job's cluster with --flink"
         else:
             return error.saying(f"{unknown}: {error.message}")
-    if accepted_checks.is_accepted(_COMMITTED, accept):
+    if accepts_unchecked(COMMITTED_OUTPUT, accept):
         on_note(f"{unknown}: {why}")
     elif undecided := undecided_output(pipeline):
-        cures = f"see `surecount status`, {cure}, or add --accept {accepted_checks.code_of(_COMMITTED)}"
+        cures = f"see `surecount status`, {cure}, or add --accept {unchecked_code(COMMITTED_OUTPUT)}"
         return SurecountError(f"{unknown}: {undecided}, and {why}", cures)
     return None
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import dataclass
 from typing import Any
 
 from surecount._util.code_digests import Code
@@ -17,8 +17,9 @@ from surecount.history.evidence.rules import WINDOW, Rules
 from surecount.model.config import Job, Pipeline, format_duration
 from surecount.model.config.describe import field_text, window_text
 from surecount.model.config.setting_changes import changed_settings, conditions_text, value_text
+from surecount.model.refusals import Refusal
 from surecount.model.spec import MEASURE_KINDS, Aggregate, Field
-from surecount.operate.lifecycle.restore_rules import Refusal, refused_successor
+from surecount.operate.lifecycle.restore_rules import refused_successor
 
 _NAMED_FILES = 3
 _UNCHANGED = "is unchanged"
@@ -61,7 +62,7 @@ class Plan:
             "job": self.job.short_name,
             "run": self.run.number if self.run else None,
             "changes": list(self.changes),
-            "refusals": [asdict(refusal) for refusal in self.refusals],
+            "refusals": [refusal.to_dict() for refusal in self.refusals],
             "downtime_s": round(self.downtime.total_s, 1) if self.downtime else None,
             "recount": list(self.recount),
             "failure": self.failure,

@@ -12,7 +12,7 @@ from surecount.history.journal import advice
 from surecount.history.journal.entries import Cut, Rebuild, Shortfall, Span
 from surecount.history.outputs.totals import Total
 from surecount.history.periods.bounds import shown
-from surecount.operate.amend.void_request import RECORDS_GONE
+from surecount.model.refusals import RECORDS_GONE
 from surecount.operate.doctor.formatting import first_few
 from surecount.operate.rebuild.causes import MISSING, UNEXPLAINED, Pair, hull
 

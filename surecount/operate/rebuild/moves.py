@@ -20,6 +20,7 @@ from surecount.history.ledger import LostRunError, history
 from surecount.history.log import KafkaLog
 from surecount.history.periods.bounds import shown, zone_of
 from surecount.history.versions import History
+from surecount.model.refusals import RESTATES
 from surecount.model.spec import FOREVER, MAX_EVENT_TIME_MS, NEVER
 from surecount.operate.amend import recount_rejects
 from surecount.operate.amend.moves import consent
@@ -30,7 +31,6 @@ from surecount.operate.amend.moves.summary import Move, Moves
 from surecount.operate.rebuild.jobs import Jobs
 from surecount.operate.rebuild.plan import Plan
 
-RESTATES = "restates"
 CODES = (*consent.CODES, RESTATES)
 
 

@@ -31,7 +31,7 @@ from surecount.history.stores import store_of
 from surecount.history.versions import NO_PAST, Past
 from surecount.model.config import Pipeline
 from surecount.model.config.setting_changes import changed_settings
-from surecount.operate.amend.void_request import RECORDS_GONE
+from surecount.model.refusals import RECORDS_GONE
 from surecount.operate.doctor.formatting import first_few
 from surecount.operate.rebuild import voids
 

@@ -10,8 +10,6 @@ from typing import NamedTuple
 from surecount.answers.view import places
 from surecount.answers.view.fill import shapes
 from surecount.answers.view.switch_trial import check_views
-from surecount.cluster.flink.accepted import ACCEPTABLE
-from surecount.cluster.flink.accepted import check_accepted as check_start_codes
 from surecount.cluster.flink.code import check_decode
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.kafka import topics
@@ -26,10 +24,11 @@ from surecount.history.journal.reading import read_decided, read_journal
 from surecount.history.journal.writing import OvertakenError, append, retried
 from surecount.history.ledger import history
 from surecount.model.config import Pipeline
+from surecount.model.refusals import NOT_FOUND, RECORDS_GONE, check_codes, codes_of
 from surecount.operate.amend.moves import consent
 from surecount.operate.amend.moves.summary import Moves
 from surecount.operate.amend.void import Voiding
-from surecount.operate.amend.void_request import NOT_FOUND, RECORDS_GONE, Request, check_reason
+from surecount.operate.amend.void_request import Request, check_reason
 from surecount.operate.rebuild import cuts, voids
 from surecount.operate.rebuild.causes import UNEXPLAINED
 from surecount.operate.rebuild.jobs import Jobs, earlier_jobs
@@ -89,20 +88,12 @@ def rebuild(
 def check_options(options: Options) -> None:
     """Raise SurecountError for wrong usage."""
     check_reason(options.reason, "say why the pipeline is rebuilt")
-    check_codes(options.accept)
-
-
-def check_codes(accept: Collection[str]) -> None:
-    """Raise SurecountError for a code that neither a rebuild nor a start has."""
-    try:
-        check_start_codes(codes_of_start(accept))
-    except SurecountError as error:
-        raise SurecountError(error.message, f"{error.hint}; or one of {', '.join(_OWN_CODES)}") from None
+    check_codes("rebuild", options.accept)
 
 
 def codes_of_start(accept: Collection[str]) -> list[str]:
     """Those of some codes that are for the start of a job."""
-    return [code for code in accept if code in ACCEPTABLE or code not in _OWN_CODES]
+    return [code for code in accept if code in codes_of("start") or code not in _OWN_CODES]
 
 
 class _Rebuild:

@@ -20,7 +20,8 @@ from surecount.history.journal.entries import EventId, Void
 from surecount.history.journal.log import Journal
 from surecount.history.log import KafkaLog
 from surecount.model.config import Pipeline
-from surecount.operate.amend.void_request import NOT_FOUND, id_text
+from surecount.model.refusals import NOT_FOUND
+from surecount.operate.amend.void_request import id_text
 from surecount.operate.doctor.formatting import first_few
 from surecount.operate.rebuild.named_records import Located, Locator, named_by
 from surecount.operate.rebuild.raw_records import RawRecord, RawTopics

@@ -5,8 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from surecount.cluster.flink.accepted import FAILS_TRIAL
-from surecount.history.journal.entries import TAKES_OUT
+from surecount.model.refusals import FAILS_TRIAL, TAKES_OUT
 from tests.simulation.commands import Done
 from tests.simulation.flink import Cluster
 from tests.simulation.histories.faults import Fault

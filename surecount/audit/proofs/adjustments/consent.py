@@ -20,7 +20,8 @@ from surecount.audit.outputs.results import MalformedError
 from surecount.audit.proofs.adjustments.context import Context
 from surecount.audit.proofs.adjustments.moves import Moved
 from surecount.audit.records.times import format_rfc3339
-from surecount.history.journal.entries import REVIVES, TAKES_OUT, Dismiss, Recount
+from surecount.history.journal.entries import Dismiss, Recount
+from surecount.model.refusals import REVIVES, TAKES_OUT
 from surecount.model.spec import MAIN_PATHWAY
 
 _AGAIN = "recount these windows again"

@@ -14,9 +14,9 @@ from surecount.audit.proofs.adjustments.outputs import Shape, Window, parse
 from surecount.audit.proofs.adjustments.sheets import Sheet
 from surecount.audit.proofs.adjustments.tally import ADDITIVE
 from surecount.history.evidence.continuous import restated_by
-from surecount.history.evidence.input.gaps import RECORDS_GONE
 from surecount.history.journal.entries import Close, Rebuild
 from surecount.history.journal.reading import DamagedError
+from surecount.model.refusals import RECORDS_GONE
 
 
 def read_period(context: Context, entry: Close) -> bool:

@@ -21,11 +21,10 @@ from surecount.history.evidence.input.memories import latest_event_ms
 from surecount.history.log import KafkaLog
 from surecount.history.stores import Folder
 from surecount.model.config import Kafka, Pipeline
+from surecount.model.refusals import COMPACTED_SOURCE
 from surecount.model.spec import MAX_EVENT_TIME_MS
 
 VERSION = 1
-COMPACTED_SOURCE = "compacted_source"
-"""The code with which a job starts on a compacted topic."""
 _FIX = "only later windows can be proven, or those of a topic that was never compacted"
 
 

@@ -30,7 +30,6 @@ from surecount.history.journal import receipts
 from surecount.model.config import Pipeline
 
 VERSION = 1
-INCOMPLETE = "incomplete"
 
 
 class CutStart(NamedTuple):

@@ -9,8 +9,6 @@ from surecount.model.config.generations import REBUILD
 
 GapKind = Literal["deleted", "deleted_unread", "topic_made_anew", "written_again", "compacted", "unlisted"]
 
-RECORDS_GONE = "records_gone"
-"""The code with which a command continues without some records."""
 REBUILD_FIX = f"restore these records; or {REBUILD}"
 
 

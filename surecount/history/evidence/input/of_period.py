@@ -8,9 +8,8 @@ from typing import NamedTuple
 
 from surecount.cluster.flink.rest import Flink
 from surecount.history.evidence.doubts import Doubt
-from surecount.history.evidence.exact import PARTIAL
 from surecount.history.evidence.input import cut_start, lost_books
-from surecount.history.evidence.input.gaps import REBUILD_FIX, RECORDS_GONE, Gap
+from surecount.history.evidence.input.gaps import REBUILD_FIX, Gap
 from surecount.history.evidence.input.witnesses import Witnesses
 from surecount.history.evidence.proven import is_proven
 from surecount.history.journal.log import Journal
@@ -18,6 +17,7 @@ from surecount.history.periods.bounds import Period, RefusedError, shown
 from surecount.history.versions import History
 from surecount.model.config import Pipeline
 from surecount.model.config.generations import REBUILD
+from surecount.model.refusals import INCOMPLETE, PARTIAL, RECORDS_GONE
 
 
 class PeriodInput(NamedTuple):
@@ -68,7 +68,7 @@ def _of_first_records(witnesses: Witnesses, period: Period) -> Iterator[Doubt]:
     first_runs = [past.runs[0] for past in witnesses.history.values() if past.runs]
     if (cut := cut_start.find(witnesses.pipeline, first_runs)) and period.begin <= cut.until:
         problem = f"the period is incomplete: {cut.why}, which may be of times until {time_of(cut.until)}"
-        yield Doubt(cut_start.INCOMPLETE, problem, f"close only later times; or, {other_topic}")
+        yield Doubt(INCOMPLETE, problem, f"close only later times; or, {other_topic}")
 
 
 def _lost_adjustments(witnesses: Witnesses) -> list[Gap]:

@@ -12,10 +12,8 @@ from surecount.history.evidence.input.gaps import REBUILD_FIX, Gap
 from surecount.history.evidence.input.memories import Memory, in_order, latest_event_ms, of_run, recovered_ms
 from surecount.model.config import Pipeline
 from surecount.model.config.topic_patterns import matches
+from surecount.model.refusals import TOPIC_MADE_ANEW
 from surecount.model.spec import MAX_EVENT_TIME_MS
-
-TOPIC_MADE_ANEW = "topic_made_anew"
-"""The code with which a job starts although Kafka has lost records that it has read."""
 
 
 class Unlisted(NamedTuple):

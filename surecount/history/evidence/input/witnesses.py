@@ -33,13 +33,13 @@ from surecount.history.evidence.input.memories import (
     of_run,
     recovered_ms,
 )
-from surecount.history.evidence.input.remembered import TOPIC_MADE_ANEW
 from surecount.history.journal import removals
 from surecount.history.journal.log import Journal
 from surecount.history.stores import Folder
 from surecount.history.versions import NO_PAST, History
 from surecount.model.config import Kafka, Pipeline
 from surecount.model.config.generations import REBUILD
+from surecount.model.refusals import TOPIC_MADE_ANEW
 from surecount.model.spec import MAX_EVENT_TIME_MS
 
 VIEW_FIX = (

@@ -8,7 +8,7 @@ from surecount._util.wording import plural
 from surecount.engine.fields.reasons import MISSING_FIELD
 from surecount.errors import SurecountError
 from surecount.history.evidence.doubts import Doubt
-from surecount.history.journal.entries import REVIVES, TAKES_OUT
+from surecount.model.refusals import REVIVES, TAKES_OUT
 from surecount.operate.amend.moves.summary import Move, Moves
 
 CODES = TAKES_OUT, REVIVES

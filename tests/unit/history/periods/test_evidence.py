@@ -8,11 +8,11 @@ import pytest
 from surecount.engine.fields.times import from_rfc3339, to_rfc3339
 from surecount.engine.windowing import window_bounds
 from surecount.history.evidence import exact
-from surecount.history.evidence.closing import CODES
 from surecount.history.evidence.once import Interval, Neighbours
 from surecount.history.journal.entries import Close, Cut, Span
 from surecount.history.periods.rows import MARKS
 from surecount.model.config.windows import window_of
+from surecount.model.refusals import codes_of
 from tests.support.examples import few_cases
 
 DAY = 86_400_000
@@ -90,4 +90,4 @@ def test_each_mark_is_a_doubt_also_an_unknown_one(mark):
     marked = {"marked": {mark: 1}, "exact": {mark: 0}}
     [doubt] = exact.doubts(spans, marked, [], lambda windows: f"recount {windows}")
     assert "of marked " in doubt.problem and doubt.fix.endswith(f"recount {spans[:1]}")
-    assert doubt.code in CODES or doubt.code == mark == "sampled"
+    assert doubt.code in codes_of("close") or doubt.code == mark == "sampled"

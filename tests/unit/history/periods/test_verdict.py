@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from surecount.history.evidence.closing import CODES, AuditFacts, Copies, PeriodFacts, doubts_before_audit, verdict_of
+from surecount.history.evidence.closing import AuditFacts, Copies, PeriodFacts, doubts_before_audit, verdict_of
 from surecount.history.evidence.doubts import Doubt
 from surecount.history.evidence.input.of_period import PeriodInput
 from surecount.history.evidence.period_rules import PeriodRules
@@ -19,6 +19,7 @@ from surecount.history.journal.entries import Close, Cut, Recount, Span, Void
 from surecount.history.journal.log import Journal
 from surecount.history.periods import bounds
 from surecount.history.versions import ConfigVersion, Past
+from surecount.model.refusals import codes_of
 from tests.unit.history.periods.test_bounds import pipeline
 
 HOUR = 3_600_000
@@ -98,7 +99,7 @@ def test_a_doubt_that_needs_no_audit(known, part, code):
     verdict = verdict_of(facts(**known), CLEAN)
     assert codes_by_part(verdict) == {part: [code]}
     assert doubts_before_audit(facts(**known)) == verdict.doubts
-    assert code in CODES
+    assert code in codes_of("close")
 
 
 @pytest.mark.parametrize(
@@ -116,7 +117,7 @@ def test_a_doubt_that_needs_no_audit(known, part, code):
 def test_a_doubt_of_the_audit(found, rejects, part, code):
     assert doubts_before_audit(facts(rejects=rejects)) == []
     assert codes_by_part(verdict_of(facts(rejects=rejects), replace(CLEAN, **found))) == {part: [code]}
-    assert code in CODES
+    assert code in codes_of("close")
 
 
 @pytest.mark.parametrize(

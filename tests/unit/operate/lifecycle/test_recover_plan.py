@@ -7,7 +7,6 @@ from typing import Any
 
 import pytest
 
-from surecount.cluster.flink.accepted import ACCEPTABLE
 from surecount.cluster.kafka.settings import Topic
 from surecount.model import config
 from surecount.model.config import Pipeline
@@ -108,7 +107,7 @@ def test_records_that_another_job_would_count_twice_cannot_be_accepted() -> None
         {"reports": {GROUP: FOUND[GROUP]}},
     )
     (refusal,) = plan(pipeline(), replace(BACKUP, jobs=jobs), {"in": TOPIC}, found).refusals
-    assert (refusal.code, refusal.code in ACCEPTABLE) == ("copy_differs", False)
+    assert (refusal.code, refusal.is_acceptable) == ("copy_differs", False)
 
 
 def test_missing_records_of_outputs_and_groups_are_noted() -> None:

@@ -5,20 +5,10 @@ from __future__ import annotations
 from dataclasses import replace
 from pathlib import Path
 
-import pytest
-
-from surecount.cluster.flink.accepted import check_accepted
 from surecount.cluster.flink.snapshots import Folders
 from surecount.cluster.flink.storage import Folder
-from surecount.errors import SurecountError
 from surecount.operate.lifecycle.restore import LATEST, find
 from tests.support.snapshots import RUN, pipeline
-
-
-def test_a_mistyped_code_is_not_accepted() -> None:
-    check_accepted(["records_gone"])
-    with pytest.raises(SurecountError, match=r"(?s)--accept record_gone: no such code.*records_gone"):
-        check_accepted(["records_gone", "record_gone"])
 
 
 def test_a_job_whose_only_run_flink_refused_starts_without_a_snapshot(tmp_path: Path) -> None:

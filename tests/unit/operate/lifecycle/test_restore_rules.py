@@ -11,7 +11,6 @@ from typing import Any
 import pytest
 
 from surecount.cluster.flink import snapshots
-from surecount.cluster.flink.accepted import ACCEPTABLE, check_accepted
 from surecount.cluster.flink.run_ledger import Run
 from surecount.cluster.flink.snapshots import Snapshot
 from surecount.cluster.flink.storage import Folder
@@ -19,10 +18,12 @@ from surecount.cluster.kafka.partition import TopicPartition
 from surecount.errors import SurecountError
 from surecount.model.config import Pipeline
 from surecount.model.config.stored import config_of
+from surecount.model.refusals import check_codes, codes_of
 from surecount.operate.lifecycle.restore_rules import EARLIEST, check_restore, refused_successor, statement
 from tests.support.snapshots import CONTENT, HELD, NEWEST, RUN, checkpoint, pipeline, run
 
 JOB = pipeline().aggregate_job
+ACCEPTABLE = codes_of("start")
 FIXED = (
     "sources",
     "buckets",
@@ -141,9 +142,9 @@ def test_a_recreated_topic_is_refused_if_its_first_records_would_be_skipped() ->
 def test_offsets_are_unchecked_if_kafka_does_not_answer() -> None:
     assert codes(held=None) == {"unchecked"}
     check_restore(pipeline(), JOB, NEWEST, NEWEST, None, 1, ["unchecked:unread_records"])
-    check_accepted(["unchecked:unread_records"])
+    check_codes("start", ["unchecked:unread_records"])
     with pytest.raises(SurecountError, match="no such check"):
-        check_accepted(["unchecked:journal"])
+        check_codes("start", ["unchecked:journal"])
 
 
 def test_the_missing_records_are_named() -> None:

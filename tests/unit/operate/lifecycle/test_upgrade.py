@@ -10,7 +10,7 @@ import pytest
 
 from surecount.cluster.flink.rest import Flink, FlinkJob
 from surecount.errors import SurecountError
-from surecount.operate.lifecycle.restore_rules import Refusal
+from surecount.model.refusals import Refusal
 from surecount.operate.lifecycle.upgrade import Upgrade, as_json, refused
 from surecount.operate.lifecycle.upgrade_plan import Downtime, Plan
 from tests.support.healthy_pipeline import RELAYED
