@@ -17,11 +17,7 @@ from surecount.cluster.flink.rest import Flink
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY, Stack
 from surecount.cluster.local.status import StackStatus
 from surecount.fates.rejects.tally import Tally
-from surecount.model.refusals import (
-    UNCHECKED,
-    accepts_unchecked,
-    check_codes,
-)
+from surecount.model.refusals import UNCHECKED, accepts_unchecked, check_codes
 from surecount.operate.doctor import health, lost_state, open_rejects
 from surecount.operate.doctor.ask_kafka import or_unknown
 from surecount.operate.doctor.facts import Broken, Unknown

@@ -14,13 +14,7 @@ from surecount._util.waiting import wait_until
 from surecount.cluster.kafka import topics
 from surecount.errors import SurecountError
 from surecount.operate.lifecycle import restore
-from tests.support.pipelines import (
-    changed,
-    life_of,
-    results,
-    send,
-    wait_for_checkpoint,
-)
+from tests.support.pipelines import changed, life_of, results, send, wait_for_checkpoint
 
 PIPELINE = """
 [source]
@@ -99,7 +93,7 @@ def test_state_that_does_not_fit_the_pipeline_file_is_refused(simulate, monkeypa
         assert message in refused.value.message
 
     # Without surecount's check, Flink continues from this state without an error. Only a removed topic is an exception.
-    monkeypatch.setattr(restore, "check_restore", lambda *_, **__: None)
+    monkeypatch.setattr(restore, "refusals_of_restore", lambda *_, **__: [])
     run = changed(run, apply_changes(text, INCOMPATIBLE_CHANGES[1:], name))
     topics.ensure_outputs(run.pipeline)
     life_of(run).start([run.job])

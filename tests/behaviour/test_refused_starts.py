@@ -75,7 +75,7 @@ def test_a_start_of_ingest_with_other_ids_or_bounds_is_refused(simulate, monkeyp
     ):
         assert message in refused.value.message
 
-    monkeypatch.setattr(restore, "check_restore", lambda *_, **__: None)
+    monkeypatch.setattr(restore, "refusals_of_restore", lambda *_, **__: [])
     start_bounded(changed(run, by_country), "ingest")
     # The job reads beyond the end of its input. The id is now the country, so 10 known events pass as one new event.
     send(run, 10, now, keys=5)

@@ -10,6 +10,8 @@ from surecount.cluster.flink.snapshots import Snapshot
 from surecount.model import config
 from surecount.model.config import Pipeline
 from surecount.model.config.stored import config_of
+from surecount.operate.lifecycle.restore_rules import refusals_of_restore
+from surecount.operate.lifecycle.start_plan import Start, StartPlan
 
 CONTENT: dict[str, Any] = {
     "name": "shop",
@@ -41,3 +43,10 @@ def checkpoint(of: Run, number: int, **changes: Any) -> Snapshot:
 
 RUN = run(1)
 NEWEST = checkpoint(RUN, 7)
+
+
+def check_restore(pipeline, job, snapshot, newest, available, parallelism, accepted=(), *facts, **named):
+    """Raise what a command's start from this snapshot would."""
+    refusals = refusals_of_restore(pipeline, job, snapshot, newest, available, parallelism, *facts, **named)
+    start = Start(pipeline, job, parallelism, False, snapshot.path, accepted)
+    StartPlan(start, None, (), snapshot, refusals).check()

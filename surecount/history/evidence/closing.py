@@ -20,14 +20,7 @@ from surecount.history.journal.log import Journal
 from surecount.history.periods.bounds import Period, shown
 from surecount.history.versions import History
 from surecount.model.config.generations import REBUILD
-from surecount.model.refusals import (
-    MIXED_RULES,
-    OTHER_WINDOWS,
-    PARTIAL,
-    RECORDS_GONE,
-    UNAUDITED,
-    VIEW_GAPS,
-)
+from surecount.model.refusals import MIXED_RULES, OTHER_WINDOWS, PARTIAL, RECORDS_GONE, UNAUDITED, VIEW_GAPS
 from surecount.model.spec import Window
 
 AUDIT_FIX = f"name the folder of a continuous audit with --audit; or, if Kafka has all raw records, {REBUILD}"

@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterable
 from typing import NamedTuple
 
 from surecount.errors import SurecountError
+from surecount.model.refusals import OF_COMMANDS, Spelling
 
 
 class Doubt(NamedTuple):
@@ -27,6 +28,7 @@ def check_accepted(
     *,
     anyway: str,
     error: type[SurecountError] = SurecountError,
+    spelling: Spelling = OF_COMMANDS,
 ) -> None:
     """Raise ``error`` with exit code 1 unless each doubt's code is accepted.
 
@@ -37,5 +39,5 @@ def check_accepted(
         return
     problems = dict.fromkeys(doubt.problem for doubt in refused)
     fixes = dict.fromkeys(doubt.fix for doubt in refused)
-    options = dict.fromkeys(f"--accept {doubt.code}" for doubt in refused)
+    options = dict.fromkeys(spelling.accept(doubt.code) for doubt in refused)
     raise error("; ".join(problems), f"{'; '.join(fixes)}; or {anyway} with {' '.join(options)}", exit_code=1)

@@ -17,12 +17,7 @@ from surecount.errors import SurecountError
 from surecount.history.journal.entries import EventId, Origin
 from surecount.history.log import KafkaLog
 from surecount.model.config import Pipeline
-from surecount.model.refusals import (
-    COPIES,
-    NOT_FOUND,
-    RECORDS_GONE,
-    check_codes,
-)
+from surecount.model.refusals import COPIES, NOT_FOUND, RECORDS_GONE, check_codes
 from surecount.model.spec import Field
 
 MOST = 10_000

@@ -8,10 +8,7 @@ from typing import Any, Literal
 
 from surecount.cluster.flink.launchers import for_application
 from surecount.cluster.flink.subtasks import Subtasks
-from surecount.model.refusals import (
-    accepts_unchecked,
-    unchecked_code,
-)
+from surecount.model.refusals import accepts_unchecked, unchecked_code
 from surecount.operate.doctor.applications import is_of_application
 from surecount.operate.doctor.facts import Broken, Facts, Hidden, Unknown, UnknownFactError
 

@@ -10,7 +10,7 @@ import json
 import os
 import re
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from importlib.machinery import PathFinder
 from pathlib import Path
@@ -27,11 +27,9 @@ from surecount.cluster.flink.snapshots import (
     CHECKPOINT_DIR,
     UID_PREFIX,
     Folders,
-    Snapshot,
     is_complete,
     job_id_in,
     kept_reader,
-    lineage,
     made_by,
     read,
 )
@@ -42,20 +40,20 @@ from surecount.cluster.local.job_settings import RESTART
 from surecount.cluster.local.own_client import environment_for
 from surecount.errors import DeniedError, SurecountError
 from surecount.history.defaults import continuing, note_of_defaults
-from surecount.history.evidence.input import cut_start
 from surecount.model import config
 from surecount.model.config import Pipeline
+from surecount.model.refusals import Spelling, refuse
 from surecount.model.spec import EVEN, HASHED
 from surecount.operate.doctor import Row, check_start, refuse_failed
 from surecount.operate.lifecycle import launcher_rules, submit
 from surecount.operate.lifecycle.control import check_pipeline, note_of, refuse_lost_input
-from surecount.operate.lifecycle.launcher_rules import LAST_STATE, Acceptance
+from surecount.operate.lifecycle.launcher_rules import LAST_STATE
 from surecount.operate.lifecycle.life import OnNote
-from surecount.operate.lifecycle.namesakes import refuse_namesakes
 from surecount.operate.lifecycle.opening import check_mode_on
 from surecount.operate.lifecycle.predecessor import refuse_beside_predecessor
-from surecount.operate.lifecycle.restore import LATEST, find, newest_snapshot
+from surecount.operate.lifecycle.restore import LATEST
 from surecount.operate.lifecycle.restore_rules import statement
+from surecount.operate.lifecycle.start_plan import Start, StartPlan, plan_start
 
 ANSWER = "answer.json"
 
@@ -160,24 +158,26 @@ class OwnCluster(Flink):
 
 def admit(request: Request, flink: Flink, environment: Mapping[str, str], on_note: OnNote) -> Answer:
     """Check a start, and record its run. ``environment`` is that of Flink's command line."""
-    admission = None
     try:
-        admission = _Admission(request, flink, environment, on_note)
-        with kept_reader(environment), outages.waited_for(_OUTAGE_S, on_note):
-            return admission.answer()
+        pipeline = config.load(Path(request.file))
+        launcher_rules.acceptance(request.accept, ())  # a mistyped code must not wait for an outage to end
     except SurecountError as error:
-        if admission is None:
-            return Answer(refusal=str(error))
-        return Answer(refusal=launcher_rules.in_words_of(request.launcher, error, admission.accepting))
+        return Answer(refusal=str(error))
+    try:
+        with kept_reader(environment), outages.waited_for(_OUTAGE_S, on_note):
+            return _Admission(request, pipeline, flink, environment, on_note).answer()
+    except SurecountError as error:
+        return Answer(refusal=f"{error}\n  → {launcher_rules.where_options_go(request.launcher)}")
 
 
 class _Admission:
-    def __init__(self, request: Request, flink: Flink, environment: Mapping[str, str], on_note: OnNote) -> None:
+    def __init__(
+        self, request: Request, pipeline: Pipeline, flink: Flink, environment: Mapping[str, str], on_note: OnNote
+    ) -> None:
         self._request, self._flink, self._environment, self._on_note = request, flink, environment, on_note
         self._settings = with_present_keys(request.settings)
-        self._file = Path(request.file)
-        self._pipeline = config.load(self._file)
-        self.accepting: Acceptance = launcher_rules.acceptance(request.accept, ())
+        self._file, self._pipeline = Path(request.file), pipeline
+        self._jars = JobJars(dict(environment), {})  # the launcher brings them
 
     def answer(self) -> Answer:
         if self._request.launcher == APPLICATION:
@@ -186,28 +186,27 @@ class _Admission:
         self._job = self._pipeline.job(self._request.job)
         return self._with_ledger(self._folders())
 
-    def _check_first_run(self) -> None:
+    def _check_first_run(self, accepted: Collection[str]) -> None:
         """Refuse what ``surecount submit`` refuses, and create the output topics."""
         from surecount.operate.lifecycle import rejected  # it loads the decoder, which only a first run needs
 
-        pipeline, accepted = self._pipeline, self.accepting.codes
-        rows = self._checks_not_ok()
+        rows = self._checks_not_ok(accepted)
         refuse_failed(rows)
         for row in rows:
             if row.state == "warn":  # an application cannot make the checks that ask its JobManager
                 self._on_note(note_of(row))
-        topics.ensure_outputs(pipeline)
-        if warning := rejected.warning_of_topics(pipeline, self._file, accepted):
+        topics.ensure_outputs(self._pipeline)
+        if warning := rejected.warning_of_topics(self._pipeline, self._file, accepted):
             self._on_note(warning)
 
-    def _note_failed_checks(self) -> None:
+    def _note_failed_checks(self, accepted: Collection[str]) -> None:
         """Log what would refuse a first run, and create missing output topics.
 
         A job that has run before stays up: nobody may be there to fix a refusal at night. If one of these hazards costs
         records, the audit finds that, or the evidence has a doubt.
         """
         try:
-            rows = self._checks_not_ok()
+            rows = self._checks_not_ok(accepted)
         except SurecountError as error:
             self._on_note(f"warning: the doctor's checks did not run: {error}")
             rows = []
@@ -219,10 +218,10 @@ class _Admission:
         except SurecountError as error:
             self._on_note(str(error))
 
-    def _checks_not_ok(self) -> list[Row]:
+    def _checks_not_ok(self, accepted: Collection[str]) -> list[Row]:
         return check_start(
             self._pipeline, self._flink, self._environment, [self._job], self._request.parallelism,
-            self.accepting.codes, self._settings_in_effect(),
+            accepted, self._settings_in_effect(),
         )  # fmt: skip
 
     def _settings_in_effect(self) -> dict[str, str]:
@@ -267,53 +266,54 @@ class _Admission:
 
     def _with_ledger(self, folders: Folders) -> Answer:
         request, job = self._request, self._job
-        ledger = Ledger(folders.savepoints, job.name)
-        runs = ledger.runs()
+        runs = Ledger(folders.savepoints, job.name).runs()
         pipeline = continuing(self._pipeline, runs)
         earlier = self._before_this_start(folders, runs)
-        self.accepting = launcher_rules.acceptance(request.accept, earlier)
-        start = submit.Start(pipeline, job, request.parallelism, request.bounded, None, self.accepting.codes, None)
+        accepting = launcher_rules.acceptance(request.accept, earlier)
+        accepted, spelling = accepting.codes, launcher_rules.spelling_of(request.launcher, accepting)
 
         # 1. Apply the start policy.
         if running := self._flink.running(job.name):
             raise TakenError(f"{job.name} runs already, as job {running.id}", "stop it with a savepoint first")
         check_decode(self._file, pipeline)
         check_pipeline(pipeline, self._on_note)
-        submit.check_never_inline(pipeline, job, folders)
         refuse_beside_predecessor(job.name, folders.begun(earlier), self._flink, folders, self._environment)
-        wanted = self._wanted(folders, runs)
+        wanted = self._wanted(folders, runs, spelling)
         if wanted is None and not folders.begun(runs):
-            self._check_first_run()
+            self._check_first_run(accepted)
         else:
-            self._note_failed_checks()
+            self._note_failed_checks(accepted)
 
+        start = Start(
+            pipeline, job, request.parallelism, request.bounded, wanted, accepted,
+            is_own=True, uid_prefix=request.uid_prefix,
+        )  # fmt: skip
         with submit.shipped_code(pipeline, self._file, None) as code:
-            # 2. Find the snapshot that Flink is going to restore, and ask the restore rules.
-            known = [*runs]
+            # 2. Plan the start from the snapshot that Flink is going to restore.
+            adopted = []
             if wanted not in (None, LATEST) and made_by(wanted, runs) is None:
-                known.append(self._unrecorded_run(start, wanted, folders, ledger, runs, code))
+                adopted = [self._unrecorded_run(StartPlan(start, folders, runs), wanted, code, spelling)]
             else:  # the journal of a job without a ledger would look like a trace of a lost one
-                refuse_lost_input(pipeline, self._flink, start.accepted, self._on_note)
-            origin = self._origin(wanted, folders, known)
-            if origin is None:
-                self._check_from_nothing(folders, ledger, runs)
+                refuse_lost_input(pipeline, self._flink, accepted, self._on_note, spelling)
+            plan = plan_start(start, folders, [*runs, *adopted], self._environment)
+            is_from_nothing = plan.origin is None and all(refusal.is_acceptable for refusal in plan.refusals)
+            if is_from_nothing and request.snapshot == LAST_STATE:
+                raise _no_last_state(folders, request.job_id, spelling)
+            plan.check(spelling)
 
             # 3. Record the run, unless an earlier attempt of this start has.
-            jars = JobJars(dict(self._environment), {})
-            run = self._next_run(start, origin, folders, ledger, known, code, jars)
+            run = self._next_run(plan, code)
             if self._is_repeated(run, folders, runs):
                 run = runs[-1]
             else:
-                for new in (*known[len(runs) :], run):
-                    cut_start.note(start.pipeline, new)
-                    submit.record(new, ledger, known, code, jars)
+                for new in (*adopted, run):
+                    submit.record(plan, new, code, self._jars)
             users_code = self._users_code(code)
         if note := note_of_defaults(pipeline, job.name, earlier):
             self._on_note(note)
-        if run.recovery_number:
-            submit.commit_offsets(job, origin)
+        submit.commit_offsets(plan, run)
         self._on_note(f"{job.name} is run {run.number} in the run ledger, and starts from {run.snapshot or 'nothing'}")
-        return replace(self._built_with(start, run, origin, ledger, known), users_code=users_code)
+        return replace(self._built_with(plan, run), users_code=users_code)
 
     def _users_code(self, code: Path) -> str | None:
         """A folder with the user's part of the recorded ``code``, unless the launcher provides the functions.
@@ -332,7 +332,7 @@ class _Admission:
             runs = runs[:-1]
         return runs
 
-    def _wanted(self, folders: Folders, runs: Sequence[Run]) -> str | None:
+    def _wanted(self, folders: Folders, runs: Sequence[Run], spelling: Spelling) -> str | None:
         given, job_id = self._request.snapshot, self._request.job_id
         if given is not None and given != LAST_STATE:
             given = folders.uri_of(given.removesuffix("/_metadata"))
@@ -341,7 +341,7 @@ class _Admission:
             given, job_id, folders.begun(runs), checkpoint.uri if checkpoint else None
         )
         if wanted == LAST_STATE:
-            raise _no_last_state(folders, job_id)
+            raise _no_last_state(folders, job_id, spelling)
         if wanted is not None and wanted != LATEST and not is_complete(Folder(wanted)):
             raise SurecountError(
                 f"this machine finds no snapshot at {wanted}",
@@ -349,75 +349,36 @@ class _Admission:
             )
         return wanted
 
-    def _origin(self, wanted: str | None, folders: Folders, runs: Sequence[Run]) -> Snapshot | None:
-        if wanted is None:
-            return None
-        request = self._request
-        origin = find(
-            self._pipeline, self._job, folders, runs, wanted, self._environment, request.parallelism,
-            self.accepting.codes, bounded=request.bounded, like_failover=True,
-        )  # fmt: skip
-        if origin is None and request.snapshot == LAST_STATE:
-            raise _no_last_state(folders, request.job_id)
-        if origin is not None:
-            launcher_rules.check_uids(origin, request.uid_prefix)
-        return origin
-
-    def _check_from_nothing(self, folders: Folders, ledger: Ledger, runs: Sequence[Run]) -> None:
-        pipeline, job, accepted = self._pipeline, self._job, self.accepting.codes
-        written = submit.written_outputs(pipeline, job)
-        newest = None
-        if runs and (written or not _has_new_outputs(pipeline, runs[-1])):
-            newest = newest_snapshot(folders, runs, self._environment)
-        launcher_rules.check_from_nothing(job.name, written, newest.path if newest else None, accepted)
-        if not runs:
-            submit.check_begun_by_rebuild(pipeline, ledger)
-        if not written:  # otherwise the user has accepted that the job ran before
-            refuse_namesakes(pipeline, self._flink, self._environment, [job], accepted)
-
-    def _unrecorded_run(
-        self, start: submit.Start, path: str, folders: Folders, ledger: Ledger, runs: Sequence[Run], code: Path
-    ) -> Run:
+    def _unrecorded_run(self, plan: StartPlan, path: str, code: Path, spelling: Spelling) -> Run:
         """A run that stands for the job which has made a snapshot without a ledger. Its settings are assumed."""
-        assumed = submit.next_run(start, None, folders, ledger, runs, code, JobJars(dict(self._environment), {}))
+        assumed = submit.next_run(plan, code, self._jars)
         run = replace(
             assumed, job_id=job_id_in(path) or assumed.job_id, adopted=path, started_ms=0, accepted=(), limits={},
             versions=self._request.marks, begins=(), ends=(),
             recovery_number=self._request.recovery_number,
         )  # fmt: skip
         (snapshot,) = read(lambda: {path: run}, self._environment)
-        launcher_rules.check_unrecorded(self._job.name, snapshot, folders.begun(runs), start.accepted)
+        refusals = launcher_rules.of_unrecorded(self._job.name, snapshot, plan.folders.begun(plan.runs))
+        refuse(refusals, plan.start.accepted, spelling=spelling)
         return replace(run, placement=EVEN if snapshot.is_even else HASHED)
 
-    def _next_run(
-        self,
-        start: submit.Start,
-        origin: Snapshot | None,
-        folders: Folders,
-        ledger: Ledger,
-        runs: Sequence[Run],
-        code: Path,
-        jars: JobJars,
-    ) -> Run:
-        run = submit.next_run(start, origin, folders, ledger, runs, code, jars)
+    def _next_run(self, plan: StartPlan, code: Path) -> Run:
+        run = submit.next_run(plan, code, self._jars)
         versions = run.versions | self._request.marks
         run = replace(run, job_id=self._request.job_id or run.job_id, versions=versions)
-        return replace(run, inherited=_inherited(folders, run, runs))
+        return replace(run, inherited=_inherited(plan.folders, run, plan.runs))
 
     def _is_repeated(self, run: Run, folders: Folders, runs: Sequence[Run]) -> bool:
         if not runs or runs[-1].refused or folders.paths(runs[-1:]):
             return False
         return all(getattr(run, name) == getattr(runs[-1], name) for name in _SAME_START)
 
-    def _built_with(
-        self, start: submit.Start, run: Run, origin: Snapshot | None, ledger: Ledger, runs: Sequence[Run]
-    ) -> Answer:
+    def _built_with(self, plan: StartPlan, run: Run) -> Answer:
         """What ``surecount submit`` would pass to the job of this run."""
-        folder = Path(self._request.folder)
-        earlier = lineage([other for other in runs if other.number <= origin.run.number]) if origin else []
-        variables = launch.variables_of(run, earlier, folder) | submit.known_voids(ledger, folder)
+        folder, origin = Path(self._request.folder), plan.origin
+        variables = launch.variables_of(run, plan.earlier, folder) | submit.known_voids(plan.ledger, folder)
         # The user may have stated the outcome of transactions in the job's environment.
-        variables |= {name: value for name, value in statement(origin, start.accepted).items() if value}
+        variables |= {name: value for name, value in statement(origin, plan.start.accepted).items() if value}
         settings = _RETAINED | {launch.JOB_ID: run.job_id}
         if run.snapshot:
             # Flink takes this one if it has lost its data of high availability.
@@ -426,17 +387,17 @@ class _Admission:
             # After it has claimed a native savepoint, Flink writes checkpoints that name its files without their
             # folder. No later start could restore these.
             settings["execution.state-recovery.claim-mode"] = "NO_CLAIM"
-        if submit.drops_state(start, origin):
+        if plan.drops_state:
             settings["execution.state-recovery.ignore-unclaimed-state"] = "true"
         resets = submit.offset_resets(self._job, run)
         return Answer(None, launch.arguments_of(self._pipeline, run, folder, resets), variables, settings)
 
 
-def _no_last_state(folders: Folders, job_id: str | None) -> SurecountError:
+def _no_last_state(folders: Folders, job_id: str | None, spelling: Spelling) -> SurecountError:
     return SurecountError(
         f"the job is to continue from its last checkpoint, but {folders.checkpoints.uri} has none of job {job_id}",
-        f"set {CHECKPOINT_DIR} to the folder that has them, or choose one of `surecount snapshots PIPELINE` with "
-        "--from; if the job never had a snapshot, start it without state",
+        f"set {CHECKPOINT_DIR} to the folder that has them, or choose one of `surecount snapshots PIPELINE` "
+        f"{spelling.snapshot}; if the job never had a snapshot, start it without state",
     )
 
 
@@ -446,12 +407,6 @@ def _inherited(folders: Folders, run: Run, earlier: Sequence[Run]) -> tuple[str,
     if not any(other.job_id[:6] == run.job_id[:6] for other in earlier):
         return ()
     return tuple(sorted(Folder(path).name for path in folders.paths([run])))
-
-
-def _has_new_outputs(pipeline: Pipeline, run: Run) -> bool:
-    """Whether all output topics of a run were deleted since. Then its state continues nothing."""
-    ids = topics.ids_of(pipeline.kafka, topics.existing(pipeline.kafka, [*run.output_ids]))
-    return bool(run.output_ids) and all(ids.get(topic) != was for topic, was in run.output_ids.items())
 
 
 def _await_kafka(pipeline: Pipeline) -> None:

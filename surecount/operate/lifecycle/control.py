@@ -27,7 +27,7 @@ from surecount.history.journal.log import Journal
 from surecount.history.journal.reading import DamagedError, read_journal
 from surecount.history.ledger import history
 from surecount.model.config import Job, Pipeline
-from surecount.model.refusals import FAILS_TRIAL, check_codes
+from surecount.model.refusals import FAILS_TRIAL, OF_COMMANDS, Spelling, check_codes
 from surecount.operate.doctor import Row, check_start, refuse_failed
 from surecount.operate.lifecycle import placing
 from surecount.operate.lifecycle.failing import FailingError, await_checkpoint
@@ -104,7 +104,13 @@ def refuse_outdated(pipeline: Pipeline) -> None:
         check_not_outdated(pipeline, read_journal(pipeline, if_allowed=True))
 
 
-def refuse_lost_input(pipeline: Pipeline, flink: Flink, accepted: Collection[str], on_note: OnNote = log_note) -> None:
+def refuse_lost_input(
+    pipeline: Pipeline,
+    flink: Flink,
+    accepted: Collection[str],
+    on_note: OnNote = log_note,
+    spelling: Spelling = OF_COMMANDS,
+) -> None:
     """Raise SurecountError if the journal or the subtotals remember more than Kafka has. A view gets only a note."""
     try:
         known = history(pipeline, flink)
@@ -115,7 +121,7 @@ def refuse_lost_input(pipeline: Pipeline, flink: Flink, accepted: Collection[str
         journal = read_journal(pipeline, if_allowed=True)
     views = [] if known else memories_of(pipeline)
     witnesses = Witnesses(pipeline, known, journal, views, Folders.of(flink).savepoints)
-    doubts.check_accepted(witnesses.of_start(), accepted, anyway="start")
+    doubts.check_accepted(witnesses.of_start(), accepted, anyway="start", spelling=spelling)
     for gap in witnesses.of_views():
         on_note(f"{gap.why}\n  → {gap.hint}")
 

@@ -1,20 +1,18 @@
-"""The rules of a start that only a job's own ``main()`` needs, and their refusals in its launcher's words. Pure.
+"""The rules of a start that only a job's own ``main()`` needs, and the options of each launcher. Pure.
 
 The rules for the snapshot itself are those of every start: :mod:`surecount.operate.lifecycle.restore_rules`.
 """
 
 from __future__ import annotations
 
-import re
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from typing import NamedTuple
 
 from surecount.cluster.flink.launchers import APPLICATION, FLINK_RUN, launcher_of
 from surecount.cluster.flink.run_ledger import Run
 from surecount.cluster.flink.snapshots import Snapshot, uid_prefix_of
-from surecount.errors import SurecountError
 from surecount.model.config.generations import REBUILD
-from surecount.model.refusals import NOT_NEWEST, Refusal, check_codes
+from surecount.model.refusals import NOT_NEWEST, UID, Refusal, Spelling, check_codes
 from surecount.operate.lifecycle.restore import LATEST
 
 LAST_STATE = "KUBERNETES_OPERATOR_LAST_STATE"
@@ -64,64 +62,54 @@ def acceptance(arguments: Collection[str], earlier: Sequence[Run]) -> Acceptance
     return Acceptance(tuple(codes), spent, number)
 
 
-def check_from_nothing(name: str, written: Collection[str], newest: str | None, accepted: Collection[str]) -> None:
+def of_no_state(name: str, written: Collection[str], newest: str | None) -> Iterator[Refusal]:
     """Refuse a start without state, if there are ``written`` output topics or the ``newest`` snapshot of a run."""
-    if NOT_NEWEST in accepted or not (written or newest):
+    if not (written or newest):
         return
     if written:
         why = f"{', '.join(sorted(written))} has records of an earlier run, which it would write again"
     else:
         why = "an earlier run has state, with records that Kafka may have deleted since"
     cure = f"start it from {newest or 'the newest savepoint or checkpoint of that run'}; to count again, {REBUILD}"
-    raise SurecountError(str(Refusal(NOT_NEWEST, f"{name} is started without state, but {why}", cure)), exit_code=1)
+    yield Refusal(NOT_NEWEST, f"{name} is started without state, but {why}", cure)
 
 
-def check_unrecorded(name: str, snapshot: Snapshot, runs: Sequence[Run], accepted: Collection[str]) -> None:
+def of_unrecorded(name: str, snapshot: Snapshot, runs: Sequence[Run]) -> Iterator[Refusal]:
     """Refuse a snapshot that none of the ``runs`` has made, if one of them began later."""
-    if runs and snapshot.at_ms < runs[-1].started_ms and NOT_NEWEST not in accepted:
-        refusal = Refusal(
-            NOT_NEWEST,
-            f"{snapshot.path} is of no run of {name} in the run ledger, and older than run {runs[-1].number}",
-            "start from the newest snapshot in `surecount snapshots PIPELINE`",
-        )
-        raise SurecountError(str(refusal), exit_code=1)
+    if runs and snapshot.at_ms < runs[-1].started_ms:
+        why = f"{snapshot.path} is of no run of {name} in the run ledger, and older than run {runs[-1].number}"
+        yield Refusal(NOT_NEWEST, why)
 
 
-def check_uids(snapshot: Snapshot, uid_prefix: str) -> None:
+def of_uids(snapshot: Snapshot, uid_prefix: str) -> Iterator[Refusal]:
     """Refuse a snapshot whose state has other uids. With --allowNonRestoredState, Flink would start from nothing."""
     was = uid_prefix_of(snapshot.run)
     if was != uid_prefix:
         maker = f'your own job, with uid="{was.removesuffix(".")}"' if was else "surecount's job"
-        raise SurecountError(
-            f"{snapshot.path} is of {maker}, and this job would not find its state",
-            f"start that job from it; or {REBUILD}",
-            exit_code=1,
-        )
-    if uid_prefix and snapshot.run.adopted and not snapshot.offsets:
-        raise SurecountError(
-            f'{snapshot.path} has no offsets of a read() with uid="{uid_prefix.removesuffix(".")}"',
-            "pass the uid with which the snapshot was made",
-            exit_code=1,
-        )
+        yield Refusal(UID, f"{snapshot.path} is of {maker}, and this job would not find its state")
+    elif uid_prefix and snapshot.run.adopted and not snapshot.offsets:
+        why = f'{snapshot.path} has no offsets of a read() with uid="{uid_prefix.removesuffix(".")}"'
+        yield Refusal(UID, why, "pass the uid with which the snapshot was made")
 
 
-def in_words_of(launcher: str, error: SurecountError, accepting: Acceptance) -> str:
-    """The text of a refusal, with the options of the launcher in place of those of surecount's commands."""
-
-    def option(match: re.Match[str]) -> str:
-        return f"{match[0]}@{accepting.number}" if match[1] in accepting.spent else match[0]
-
-    text = re.sub(r"(?:→ or|or start with) --accept (\w+)", option, str(error))
+def spelling_of(launcher: str, accepting: Acceptance) -> Spelling:
+    """How a launcher spells the options of surecount's commands."""
+    numbered = {code: f"{code}@{accepting.number}" for code in accepting.spent}
     if launcher == FLINK_RUN:
-        text = text.replace("with --from", "with --fromSavepoint")
-        return f"{text}\n  → `flink run` takes --fromSavepoint before -py, and --accept as the last argument"
-    text = text.replace("with --from", f"as {_SNAPSHOT_FIELD}").replace("set --parallelism", "set spec.job.parallelism")
+        return Spelling("with --fromSavepoint", "--parallelism", numbered)
+    return Spelling(f"as {_SNAPSHOT_FIELD}", "spec.job.parallelism", numbered)
+
+
+def where_options_go(launcher: str) -> str:
+    """The last hint of a refusal."""
+    if launcher == FLINK_RUN:
+        return "`flink run` takes --fromSavepoint before -py, and --accept as the last argument"
     if launcher == APPLICATION:
         resource, otherwise = "FlinkDeployment", "with --fromSavepoint as the first option"
     else:
         resource, otherwise = "FlinkSessionJob", "as the request's savepointPath"
     return (
-        f"{text}\n  → in the {resource}, name the snapshot in {_SNAPSHOT_FIELD}, and change "
-        "spec.job.savepointRedeployNonce; --accept goes into spec.job.args\n"
+        f"in the {resource}, name the snapshot in {_SNAPSHOT_FIELD}, and change spec.job.savepointRedeployNonce; "
+        f"--accept goes into spec.job.args\n"
         f"  → without Kubernetes, name the snapshot {otherwise}, and pass --accept last"
     )

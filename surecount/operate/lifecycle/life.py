@@ -24,9 +24,11 @@ from surecount.history.defaults import continuing
 from surecount.history.ledger import finished_run
 from surecount.model.config import Job, Pipeline
 from surecount.model.config.stored import config_of
+from surecount.model.refusals import UNCHECKED, refuse
 from surecount.operate.lifecycle import failing
 from surecount.operate.lifecycle.restore import LATEST
-from surecount.operate.lifecycle.submit import build_successor, check_outputs_empty, confirm, submit
+from surecount.operate.lifecycle.start_plan import of_earlier_output
+from surecount.operate.lifecycle.submit import build_successor, confirm, submit
 
 OnNote = Callable[[str], None]
 """A callback that receives a warning that does not prevent a start. Further lines, after ``→``, say what to do."""
@@ -166,7 +168,7 @@ class Life:
         self._prepare(jobs[:1] if bounded else jobs, parallelism, accepted, from_nothing=snapshot is None)
         if snapshot is None:
             for job in jobs:
-                check_outputs_empty(self._pipeline, job)
+                refuse(of_earlier_output(self._pipeline, job))
         self.try_rules(jobs, accepted)
         done: list[Submitted] = []
         troubles = Troubles()
@@ -234,7 +236,7 @@ class Life:
         for job, old in running.items():
             self._run(job, old.id)  # refuses a job that the ledger does not know
             # The old relay ran without knowing whether its next records still exist, so the new one may start without.
-            known = ["unchecked"] if job.is_relay else []
+            known = [UNCHECKED] if job.is_relay else []
             self._on_note(f"{job.name} will restart from a savepoint; it counts nothing meanwhile, and then catches up")
             with self.successor(job, parallelism) as waiting:
                 path = self._stop(job, old)

@@ -22,18 +22,25 @@ _SHOWN = 3
 def refuse_namesakes(
     pipeline: Pipeline, flink: Flink, environment: Mapping[str, str], jobs: Sequence[Job], accepted: Collection[str]
 ) -> None:
-    """Raise SurecountError if Kafka has traces of one of the ``jobs`` and the run ledger has no run of it.
+    """Raise SurecountError with what :func:`find_namesakes` finds."""
+    refuse(find_namesakes(pipeline, Folders.of(flink), environment, jobs, accepted))
+
+
+def find_namesakes(
+    pipeline: Pipeline, folders: Folders, environment: Mapping[str, str], jobs: Sequence[Job], accepted: Collection[str]
+) -> Iterator[Refusal]:
+    """Refuse each of the ``jobs`` of which Kafka has traces, while the run ledger has no run of it.
 
     Only checked before a job's first run, because it takes a JVM; ``restore_rules`` has the rule for later starts. Two
     starts of the same name on two clusters within the same seconds are not detected.
     """
-    savepoints = Folders.of(flink).savepoints
-    new = [job for job in jobs if not Ledger(savepoints, job.name).runs()]
+    new = [job for job in jobs if not Ledger(folders.savepoints, job.name).runs()]
     if not new or NAMESAKE in accepted:
         return
     prefixes = [job.transactional_id_prefix() for job in new]
     known = transactions(pipeline.kafka, environment, prefixes)
-    refuse(refusal for job in new for refusal in unknown_to_ledger(job, _committed(job), known))
+    for job in new:
+        yield from unknown_to_ledger(job, _committed(job), known)
 
 
 def _committed(job: Job) -> dict[TopicPartition, int]:

@@ -29,7 +29,7 @@ from surecount.operate.lifecycle.backup import SAVEPOINTS, Backup, JobBackup, fo
 from surecount.operate.lifecycle.life import OnNote, log_note
 from surecount.operate.lifecycle.offset_translation import translate
 from surecount.operate.lifecycle.recover_plan import Plan, Translations, plan
-from surecount.operate.lifecycle.restore import find
+from surecount.operate.lifecycle.start_plan import Start, plan_start
 
 
 def bring_files(folder: Folder, backup: Backup, to: Path) -> list[Path]:
@@ -172,8 +172,9 @@ class Recovery:
             *earlier, last = runs[job]
             restored = [*earlier, replace(last, moved=_moved(made, job, one))]
             path = here.folder(one.savepoint).uri
+            start = Start(self.pipeline, job, last.parallelism, False, path, accepted)
             with collected():
-                find(self.pipeline, job, Folders(here, here), restored, path, environment, last.parallelism, accepted)
+                plan_start(start, Folders(here, here), restored, environment).check()
         if len(problems) > 1:  # each may have a code of its own
             raise SurecountError("\n".join(map(str, problems)), exit_code=1)
         if problems:

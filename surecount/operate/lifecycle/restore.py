@@ -2,19 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 
 from surecount.cluster.flink.run_ledger import Run
-from surecount.cluster.flink.snapshots import (
-    Folders,
-    Snapshot,
-    latest,
-    lineage,
-    maker,
-    read,
-    with_translated_offsets,
-)
+from surecount.cluster.flink.snapshots import Folders, Snapshot, latest, lineage, maker, read, with_translated_offsets
 from surecount.cluster.flink.storage import uri_of
 from surecount.cluster.flink.transactions import AdminAnswer, ask
 from surecount.cluster.kafka import consumer_groups, patterns, topics
@@ -24,9 +16,9 @@ from surecount.errors import SurecountError
 from surecount.history.cuts.checkpointed_output import topics_of
 from surecount.history.retired import unread_records
 from surecount.model.config import Job, Pipeline
-from surecount.model.config.generations import REBUILD
 from surecount.model.config.retired import retired
-from surecount.operate.lifecycle.restore_rules import EARLIEST, check_restore
+from surecount.model.refusals import SNAPSHOT_GONE, Refusal
+from surecount.operate.lifecycle.restore_rules import EARLIEST, refusals_of_restore
 
 LATEST = "latest"
 
@@ -39,15 +31,14 @@ def find(
     wanted: str,
     environment: Mapping[str, str],
     parallelism: int,
-    accepted: Collection[str] = (),
     *,
     bounded: bool = False,
     like_failover: bool = False,
-) -> Snapshot | None:
+) -> tuple[Snapshot | None, list[Refusal]]:
     """Find the snapshot at the path ``wanted``, or the newest one for ``LATEST``, and check it against the pipeline.
 
-    Returns None for ``LATEST`` if no run has completed a checkpoint. Raises SurecountError with every refusal that is
-    not ``accepted``. The rules are in :mod:`surecount.operate.lifecycle.restore_rules`.
+    Returns it with the refusals of :mod:`surecount.operate.lifecycle.restore_rules`. It is None if it is gone, which is
+    a refusal, and for ``LATEST`` if no run has completed a checkpoint.
 
     With ``like_failover``, a checkpoint stays the newest snapshot if only savepoints of the running job followed it, as
     in Flink's own recovery. Nothing is committed at such a savepoint.
@@ -55,7 +46,7 @@ def find(
     runs = folders.begun(runs)
     path = None if wanted == LATEST else uri_of(wanted)
     if path is None and not runs:
-        return None
+        return None, []
 
     def paths() -> dict[str, Run]:
         named = {} if path is None else {path: maker(path, runs)}
@@ -66,13 +57,13 @@ def find(
         snapshots = [one for one in snapshots if not one.savepoint or one.is_final or one.path == path]
     newest = latest(runs, snapshots)
     if newest is None and runs and runs[-1].snapshot:
-        raise _missing(runs[-1].snapshot, f"run {runs[-1].number} started from it and completed no checkpoint")
+        return None, _gone(runs[-1].snapshot, f"run {runs[-1].number} started from it and completed no checkpoint")
     if path is None:
         chosen = newest
     elif (chosen := next((snapshot for snapshot in snapshots if snapshot.path == path), None)) is None:
-        raise _missing(path, "it was removed, or never completed")
+        return None, _gone(path, "it was removed, or never completed")
     if chosen is None:
-        return None
+        return None, []
     available = _available_offsets(job)
     chosen = with_translated_offsets(chosen, runs)
     if chosen.moved and available is not None:
@@ -89,11 +80,10 @@ def find(
         known = ask(pipeline.kafka, environment, written=written)
     ids = None if chosen.moved else ids_of_topics(job)
     committed = None if available is None else consumer_groups.committed(job.source, job.group_id, available)
-    check_restore(
-        pipeline, job, chosen, newest, available, parallelism, accepted, runs, ids, committed,
+    return chosen, refusals_of_restore(
+        pipeline, job, chosen, newest, available, parallelism, runs, ids, committed,
         bounded=bounded, outcomes=known.outcomes, retired=_retired(pipeline, job, chosen, runs),
     )  # fmt: skip
-    return chosen
 
 
 def newest_snapshot(folders: Folders, runs: Sequence[Run], environment: Mapping[str, str]) -> Snapshot | None:
@@ -117,9 +107,8 @@ def _retired(pipeline: Pipeline, job: Job, snapshot: Snapshot, runs: Sequence[Ru
     return reasons
 
 
-def _missing(path: str, more: str) -> SurecountError:
-    hint = f"restore its files, or choose one of `surecount snapshots PIPELINE` with --from; if all are lost, {REBUILD}"
-    return SurecountError(f"there is no snapshot at {path}: {more}", hint, exit_code=1)
+def _gone(path: str, why: str) -> list[Refusal]:
+    return [Refusal(SNAPSHOT_GONE, f"there is no snapshot at {path}: {why}")]
 
 
 def ids_of_topics(job: Job) -> dict[str, str] | None:

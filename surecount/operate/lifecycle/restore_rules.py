@@ -30,7 +30,6 @@ from surecount.model.refusals import (
     TRANSACTIONS_GONE,
     UNCHECKED,
     Refusal,
-    refuse,
 )
 
 EARLIEST = -2
@@ -40,14 +39,13 @@ _UPGRADE_MS = 3_600_000
 """A run that has a checkpoint so long after its start, and two intervals more, is no failed upgrade."""
 
 
-def check_restore(
+def refusals_of_restore(
     pipeline: Pipeline,
     job: Job,
     snapshot: Snapshot,
     newest: Snapshot | None,
     available: Mapping[TopicPartition, tuple[int, int]] | None,
     parallelism: int,
-    accepted: Collection[str] = (),
     runs: Sequence[Run] = (),
     ids: Mapping[str, str] | None = None,
     committed: Mapping[TopicPartition, int] | None = None,
@@ -55,8 +53,8 @@ def check_restore(
     bounded: bool = False,
     outcomes: Mapping[Committable, Outcome] | None = None,
     retired: Mapping[str, str | None] | None = None,
-) -> None:
-    """Raise SurecountError with every refusal whose code is not in ``accepted``.
+) -> list[Refusal]:
+    """All reasons why a job must not start from a snapshot.
 
     - ``newest``: the job's newest snapshot. A start from any other one is refused.
     - ``available``: the earliest and the next offset of each partition that the job reads; None if its cluster does not
@@ -67,7 +65,7 @@ def check_restore(
     - ``outcomes``: what became of the snapshot's transactions; needed unless the job was stopped with it.
     - ``retired``: the source topics that the job no longer reads, each with its unread records, if it has any.
     """
-    refusals = [
+    return [
         *_order(snapshot, newest),
         *_drained(snapshot, job),
         *(_unchecked(job) if available is None else _offsets(pipeline, snapshot, available, retired or {})),
@@ -80,7 +78,6 @@ def check_restore(
         *_misfits(pipeline, job, snapshot.run, runs, _before_upgrade(snapshot, runs)),
         *_placement(pipeline, job, snapshot.run),
     ]
-    refuse(refusals, accepted, f"{job.name} cannot continue exactly from {snapshot.path}:")
 
 
 def _order(snapshot: Snapshot, newest: Snapshot | None) -> Iterator[Refusal]:
@@ -289,18 +286,16 @@ def _namesake(
         )
 
 
-def refused_beside_application(
-    job: Job, runs: Sequence[Run], snapshot: Snapshot | None, accepted: Collection[str]
-) -> Refusal | None:
+def refused_beside_application(job: Job, runs: Sequence[Run], snapshot: Snapshot | None) -> Iterator[Refusal]:
     """Refuse a command's start after the run of an application, unless that has ended with ``snapshot``.
 
     It has another cluster, so nothing else shows that it no longer runs.
     """
-    if not runs or launcher_of(runs[-1]) != APPLICATION or NAMESAKE in accepted:
-        return None
+    if not runs or launcher_of(runs[-1]) != APPLICATION:
+        return
     if snapshot is not None and snapshot.is_final and snapshot.run.number == runs[-1].number:
-        return None
-    return Refusal(
+        return
+    yield Refusal(
         NAMESAKE,
         f"run {runs[-1].number} of {job.name} is an application that may still run: no savepoint has stopped it",
         f"{IN_DEPLOYMENT['stop']}, with upgradeMode: savepoint; then run the command again",

@@ -1,16 +1,15 @@
-"""Check a job as far as possible before it runs, record it in the run ledger, and submit it to a Flink cluster."""
+"""Record a job in the run ledger, and submit it to a Flink cluster, unless the plan of its start refuses that."""
 
 from __future__ import annotations
 
 import json
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from contextlib import closing, contextmanager, suppress
-from dataclasses import dataclass, replace
+from contextlib import contextmanager
+from dataclasses import replace
 from pathlib import Path
 
 from surecount._util.clock import now_ms
 from surecount._util.temporary import Folder
-from surecount._util.wording import plural
 from surecount.cluster.flink import job_jars, placement_rules, zone_rules
 from surecount.cluster.flink.client import versions
 from surecount.cluster.flink.code import (
@@ -26,57 +25,26 @@ from surecount.cluster.flink.job_jars import JobJars
 from surecount.cluster.flink.launch import RefusedError, WaitingClient, build_ahead, launch
 from surecount.cluster.flink.launchers import APPLICATION, CLUSTER, launcher_of
 from surecount.cluster.flink.rest import RUNNING_STATES, Flink
-from surecount.cluster.flink.run_ledger import Ledger, Run, TakenError, begun, hash_of, newest
-from surecount.cluster.flink.snapshots import Folders, Snapshot, lineage
+from surecount.cluster.flink.run_ledger import Ledger, Run, TakenError, hash_of, newest
+from surecount.cluster.flink.snapshots import Folders, lineage
 from surecount.cluster.flink.steps import OnStep, Step, ignore_step
 from surecount.cluster.flink.storage import uri_of
 from surecount.cluster.kafka import consumer_groups, patterns, topics
 from surecount.cluster.kafka.record_limits import limits_of
 from surecount.cluster.local import job_settings
-from surecount.errors import DeniedError, SurecountError
+from surecount.errors import SurecountError
 from surecount.history.defaults import continuing
 from surecount.history.evidence.input import cut_start
-from surecount.history.log import KafkaLog
-from surecount.model import misfits
 from surecount.model.config import Job, Pipeline
-from surecount.model.config.generations import REBUILD
 from surecount.model.config.kept_rules import KeptRules, kept
 from surecount.model.config.stored import config_of
-from surecount.model.refusals import (
-    UNREAD_RECORDS,
-    accepts_unchecked,
-    check_codes,
-)
+from surecount.model.refusals import UNREAD_RECORDS, accepts_unchecked, check_codes
 from surecount.model.spec import EVEN, HASHED
 from surecount.operate.lifecycle.placing import runs_with_buckets
-from surecount.operate.lifecycle.restore import LATEST, find, first_offsets, ids_of_topics, last_offsets
-from surecount.operate.lifecycle.restore_rules import (
-    EARLIEST,
-    refused_beside_application,
-    refused_successor,
-    statement,
-)
+from surecount.operate.lifecycle.restore import LATEST, first_offsets, ids_of_topics, last_offsets
+from surecount.operate.lifecycle.restore_rules import EARLIEST, refused_successor, statement
+from surecount.operate.lifecycle.start_plan import Start, StartPlan, plan_start
 from surecount.operate.lifecycle.unfinished import Outcome, check_not_finished, check_same, outcome_of
-
-
-def written_outputs(pipeline: Pipeline, job: Job) -> set[str]:
-    """The output topics of a job that hold committed records. A job that died before a checkpoint has only others."""
-    offsets = topics.offsets(pipeline.kafka, job.outputs)
-    filled = [at for at, (low, high) in offsets.items() if high > low]
-    if filled:
-        with suppress(DeniedError), closing(KafkaLog(pipeline.kafka)) as log:
-            filled = [at for at, records in log.sample(log.bounds(filled)).items() if records]
-    return {topic for topic, _ in filled}
-
-
-def check_outputs_empty(pipeline: Pipeline, job: Job) -> None:
-    """Refuse a start from nothing if the output topics hold records of an earlier run, which would be written again."""
-    if written := written_outputs(pipeline, job):
-        raise SurecountError(
-            f"{', '.join(sorted(written))}: records of an earlier run exist, and a new run would write them again",
-            f"continue the earlier run with `surecount start`; if its state is lost, {REBUILD}",
-            exit_code=1,
-        )
 
 
 def submit(
@@ -117,31 +85,26 @@ def submit(
     folders = Folders.of(flink)
     ledger = Ledger(folders.savepoints, job.name)
     runs = ledger.runs()
-    if not any(run.adopted for run in runs):
-        check_begun_by_rebuild(pipeline, ledger)
-    check_never_inline(pipeline, job, folders)
     start = Start(continuing(pipeline, runs), job, parallelism, bounded, snapshot, accepted, code)
     if unsubmitted := _unsubmitted_run(job, flink, folders, runs):
         start = _as_recorded(start, unsubmitted, ledger)
-    origin = _origin(start, folders, runs, environment, is_recorded=unsubmitted is not None)
+    plan = plan_start(start, folders, runs, environment)
+    plan.check()
     with shipped_code(start.pipeline, pipeline_file, start.code) as shipped:
         jars = job_jars.choose(flink, environment, None if start.code is None else shipped)
         settings = job_settings.to_add(flink.settings(), environment)
-        run = unsubmitted or next_run(start, origin, folders, ledger, runs, shipped, jars)
+        run = unsubmitted or next_run(plan, shipped, jars)
         if unsubmitted is None:
             run = replace(run, versions=run.versions | {CLUSTER: flink.url})
-            cut_start.note(start.pipeline, run)
-            record(run, ledger, runs, shipped, jars, lambda: on_step(Step.RECORDING.of(job.name)))
-        if run.recovery_number:
-            commit_offsets(start.job, origin)
+            record(plan, run, shipped, jars, lambda: on_step(Step.RECORDING.of(job.name)))
+        commit_offsets(plan, run)
         on_step(Step.SUBMITTING.of(job.name))
         try:
             jars.check()
-            variables = jars.environment | statement(origin, start.accepted) | known_voids(ledger, shipped.parent)
+            variables = jars.environment | statement(plan.origin, start.accepted) | known_voids(ledger, shipped.parent)
             launch(
                 start.pipeline, flink, variables, start.job, run, shipped.parent, settings=settings,
-                moved=drops_state(start, origin), resets=offset_resets(start.job, run), waiting=waiting,
-                earlier=lineage([other for other in runs if other.number <= origin.run.number]) if origin else (),
+                moved=plan.drops_state, resets=offset_resets(start.job, run), waiting=waiting, earlier=plan.earlier,
             )  # fmt: skip
         except RefusedError as refused:
             ledger.refused(run, refused.message)
@@ -149,52 +112,11 @@ def submit(
     return run.job_id
 
 
-@dataclass(frozen=True)
-class Start:
-    """What to start. The fields are the arguments of :func:`submit`."""
-
-    pipeline: Pipeline
-    job: Job
-    parallelism: int
-    bounded: bool
-    snapshot: str | None
-    accepted: Collection[str]
-    code: bytes | None
-
-
-def drops_state(start: Start, origin: Snapshot | None) -> bool:
-    """Whether the snapshot has state that the job does not take: after a recovery, or of the sink of running totals."""
-    if origin is None:
-        return False
-    had_running = start.job.kind == "aggregate" and origin.run.pipeline().has_running
-    return origin.moved or (had_running and not start.pipeline.has_running)
-
-
-def check_begun_by_rebuild(pipeline: Pipeline, ledger: Ledger) -> None:
-    """Refuse to begin a later generation in another way. It would count void events."""
-    if pipeline.generation > 1 and ledger.known_void_ids() is None:
-        raise SurecountError(
-            f"generation {pipeline.generation} of {pipeline.name} is not in the run ledger",
-            "`surecount rebuild PIPELINE --reason TEXT` begins it; a new pipeline needs no `generation`",
-            exit_code=1,
-        )
-
-
 def known_voids(ledger: Ledger, folder: Path) -> dict[str, str]:
     """The environment variable that names a file with the void ids of earlier generations."""
     file = folder / "void ids.json"
     file.write_text(json.dumps(ledger.known_void_ids() or []), encoding="utf-8")
     return {"SURECOUNT_VOID_IDS": str(file)}
-
-
-def check_never_inline(pipeline: Pipeline, job: Job, folders: Folders) -> None:
-    """Refuse an ingest job beside an aggregate job that deduplicates. It would write every reject again."""
-    if job.kind != "ingest":
-        return
-    runs = Ledger(folders.savepoints, pipeline.aggregate_job.name).runs()
-    if begun(runs) and runs[-1].pipeline().is_inline:
-        refusal = misfits.of_mode(was_inline=True)
-        raise SurecountError(f"{pipeline.name}: {refusal.message}", f"{refusal.hint}; or {REBUILD}", exit_code=1)
 
 
 def _unsubmitted_run(job: Job, flink: Flink, folders: Folders, runs: Sequence[Run]) -> Run | None:
@@ -231,27 +153,8 @@ def _as_recorded(wanted: Start, run: Run, ledger: Ledger) -> Start:
     pipeline = run.pipeline(wanted.pipeline)
     return replace(
         wanted, pipeline=pipeline, job=pipeline.job(wanted.job.short_name),
-        snapshot=run.snapshot, accepted=run.accepted, code=job_jars.archive(ledger, run),
+        snapshot=run.snapshot, accepted=run.accepted, code=job_jars.archive(ledger, run), is_recorded=True,
     )  # fmt: skip
-
-
-def _origin(
-    start: Start, folders: Folders, runs: Sequence[Run], environment: Mapping[str, str], *, is_recorded: bool
-) -> Snapshot | None:
-    """The snapshot to restore; None for a start from nothing. Refuses a start that would lose or repeat records."""
-    if start.snapshot is not None:
-        origin = find(
-            start.pipeline, start.job, folders, runs, start.snapshot, environment, start.parallelism, start.accepted,
-            bounded=start.bounded,
-        )  # fmt: skip
-        if refusal := refused_beside_application(start.job, folders.begun(runs), origin, start.accepted):
-            raise SurecountError(str(refusal), exit_code=1)
-        if origin is not None:
-            return origin
-    elif begun(runs) and not is_recorded:
-        raise _has_earlier_runs(start.job, runs[-1])
-    check_outputs_empty(start.pipeline, start.job)
-    return None
 
 
 @contextmanager
@@ -266,21 +169,14 @@ def shipped_code(pipeline: Pipeline, pipeline_file: Path, archived: bytes | None
         yield shipped
 
 
-def next_run(
-    start: Start,
-    origin: Snapshot | None,
-    folders: Folders,
-    ledger: Ledger,
-    runs: Sequence[Run],
-    shipped: Path,
-    jars: JobJars,
-) -> Run:
-    """The run that follows ``runs``, with the code in the folder ``shipped``."""
-    pipeline, job, last = start.pipeline, start.job, newest(runs)
+def next_run(plan: StartPlan, shipped: Path, jars: JobJars) -> Run:
+    """The run of a plan, with the code in the folder ``shipped``."""
+    start, origin = plan.start, plan.origin
+    pipeline, job, last = start.pipeline, start.job, newest(plan.runs)
     number = last.number + 1 if last else 1
     return Run(
         number=number,
-        job_id=ledger.job_id(number),
+        job_id=plan.ledger.job_id(number),
         started_ms=now_ms(),
         snapshot=origin.path if origin else None,
         offsets=tuple((*partition, offset) for partition, offset in origin.offsets.items()) if origin else (),
@@ -296,36 +192,33 @@ def next_run(
         topic_ids=ids_of_topics(job) or (origin.run.topic_ids if origin else {}),
         output_ids=topics.ids_of(pipeline.kafka, [one for one in job.outputs if one != pipeline.topics.running]),
         limits=limits_of(pipeline, job),
-        zones=_zones(pipeline, job, runs, is_rollback=start.code is not None),
+        zones=_zones(pipeline, job, plan.runs, is_rollback=start.code is not None),
         begins=first_offsets(job),
         ends=last_offsets(job) if start.bounded else (),
         recovery_number=origin.recovery_number if origin else last.recovery_number if last else 0,
-        placement=_placement(start, origin, folders, shipped),
+        placement=_placement(plan, shipped),
     )
 
 
 def record(
-    run: Run,
-    ledger: Ledger,
-    earlier: Sequence[Run],
-    shipped: Path,
-    jars: JobJars,
-    on_recording: Callable[[], None] = lambda: None,
+    plan: StartPlan, run: Run, shipped: Path, jars: JobJars, on_recording: Callable[[], None] = lambda: None
 ) -> None:
     """Add a run, its code and its jars to the ledger. Without it, the job's snapshots could not be restored."""
+    ledger = plan.ledger
+    cut_start.note(plan.start.pipeline, run)
     ledger.keep_code(run.code_hash, zip_code(shipped))
     if run.pipeline().source.functions:
-        ledger.keep_code_digests([*earlier, run])
+        ledger.keep_code_digests([*plan.runs, run])
     jars.keep(ledger)
     on_recording()
     ledger.add(run)
 
 
-def _placement(start: Start, origin: Snapshot | None, folders: Folders, shipped: Path) -> str:
+def _placement(plan: StartPlan, shipped: Path) -> str:
     """The placement of a new run. Raises SurecountError if that must be even, and the ``shipped`` code is too old."""
-    pipeline = start.pipeline
+    start, origin, pipeline = plan.start, plan.origin, plan.start.pipeline
     if origin is None:
-        placement = placement_rules.for_run(pipeline, start.job, None, runs_with_buckets(pipeline, folders))
+        placement = placement_rules.for_run(pipeline, start.job, None, runs_with_buckets(pipeline, plan.folders))
     else:
         placement = placement_rules.for_run(pipeline, start.job, origin.run)
     if placement != EVEN or can_place_evenly(shipped):
@@ -343,14 +236,15 @@ def _zones(pipeline: Pipeline, job: Job, runs: Sequence[Run], *, is_rollback: bo
     return {} if job.is_relay else kept(zone_rules.for_run(pipeline, runs, None if is_rollback else now_ms()))
 
 
-def commit_offsets(job: Job, origin: Snapshot | None) -> None:
-    """Commit a snapshot's offsets to the job's group.
+def commit_offsets(plan: StartPlan, run: Run) -> None:
+    """After a recovery from a backup, commit the snapshot's offsets to the job's group.
 
-    After a recovery from a backup, sources start at the committed offsets, not at those in their state. In later runs
-    this still holds for partitions without a record read since.
+    Sources then start at the committed offsets, not at those in their state. In later runs this still holds for
+    partitions without a record read since.
     """
-    offsets = {partition: offset for partition, offset in origin.offsets.items() if offset >= 0} if origin else {}
-    consumer_groups.commit(job.source, job.group_id, offsets)
+    if run.recovery_number:
+        offsets = {at: offset for at, offset in plan.origin.offsets.items() if offset >= 0} if plan.origin else {}
+        consumer_groups.commit(plan.start.job.source, plan.start.job.group_id, offsets)
 
 
 @contextmanager
@@ -431,13 +325,4 @@ def confirm(job: Job, flink: Flink, job_id: str, on_step: OnStep = ignore_step) 
         f"another command has started {job.name}: {why}; the job of this command, {job_id}, {end}",
         "`surecount jobs` lists all jobs; cancel those that are not the newest run, and `surecount start` the newest "
         "if it does not run",
-    )
-
-
-def _has_earlier_runs(job: Job, last: Run) -> SurecountError:
-    return SurecountError(
-        f"the run ledger has {plural(last.number, 'runs')} of {job.name}: a start from nothing would count "
-        "records again, and miss those that Kafka has deleted",
-        f"continue the last run with `surecount start` (--from PATH selects a snapshot); to count again, {REBUILD}",
-        exit_code=1,
     )

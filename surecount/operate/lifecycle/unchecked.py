@@ -13,12 +13,7 @@ from surecount.errors import DeniedError, SurecountError
 from surecount.history.cuts.aborted_results import undecided_output
 from surecount.history.cuts.checkpointed_output import left_unwritten
 from surecount.model.config import Pipeline
-from surecount.model.refusals import (
-    accepts_unchecked,
-    check_codes,
-    is_unchecked,
-    unchecked_code,
-)
+from surecount.model.refusals import accepts_unchecked, check_codes, is_unchecked, unchecked_code
 from surecount.operate.lifecycle.clusters import cluster_if_any, flink_url
 
 if TYPE_CHECKING:

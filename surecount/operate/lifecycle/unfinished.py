@@ -31,7 +31,7 @@ def outcome_of(run: Run, *, has_snapshots: bool, state: str | None) -> Outcome:
         return Outcome.FINISHED
     if run.refused or run.stopped_with or has_snapshots or state is not None:
         return Outcome.ENDED
-    # A finished bounded run leaves no snapshot. If it started from nothing, check_outputs_empty detects its output.
+    # A finished bounded run leaves no snapshot. If it started from nothing, the plan finds its output.
     return Outcome.FINISHED if run.bounded and run.snapshot else Outcome.NOT_SUBMITTED
 
 

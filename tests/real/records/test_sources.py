@@ -13,7 +13,8 @@ from confluent_kafka.admin import AdminClient, NewPartitions
 from surecount._util.waiting import wait_until
 from surecount.cluster.kafka import clients, topics
 from surecount.errors import SurecountError
-from surecount.operate.lifecycle.submit import check_outputs_empty
+from surecount.model.refusals import refuse
+from surecount.operate.lifecycle.start_plan import of_earlier_output
 from tests.support.pipelines import Running, repeated, wait_for_checkpoint
 
 pytestmark = pytest.mark.release
@@ -127,9 +128,9 @@ def test_a_missing_source_topic_is_reported(make: Callable[..., Running]) -> Non
 
 def test_a_start_without_state_is_refused_if_there_are_results(make: Callable[..., Running]) -> None:
     run = make(PIPELINE)
-    check_outputs_empty(run.pipeline, run.job)
+    refuse(of_earlier_output(run.pipeline, run.job))
     producer = Producer(clients.properties(run.pipeline.kafka))
     producer.produce(run.pipeline.topics.results, b"an earlier run's")
     producer.flush()
     with pytest.raises(SurecountError, match="earlier run"):
-        check_outputs_empty(run.pipeline, run.job)
+        refuse(of_earlier_output(run.pipeline, run.job))

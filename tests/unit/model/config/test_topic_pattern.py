@@ -17,9 +17,9 @@ from surecount.model.config import Pipeline
 from surecount.model.config.stored import config_of
 from surecount.model.config.topic_patterns import fixed_beginning
 from surecount.operate.lifecycle import batch
-from surecount.operate.lifecycle.restore_rules import check_restore
 from surecount.testing import Record, run
 from tests.support import snapshots
+from tests.support.snapshots import check_restore
 
 
 def pipeline(pattern: Any = r"orders\..+", **source: Any) -> Pipeline:

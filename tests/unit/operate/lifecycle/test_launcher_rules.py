@@ -12,12 +12,14 @@ from surecount.cluster.flink.run_ledger import Ledger, Run, run_of
 from surecount.cluster.flink.snapshots import job_id_in, lineage, made_by
 from surecount.cluster.flink.storage import Folder
 from surecount.errors import SurecountError
+from surecount.model.refusals import Refusal
 from surecount.operate.lifecycle.launcher_rules import (
     LAST_STATE,
     acceptance,
-    check_from_nothing,
-    in_words_of,
+    of_no_state,
+    spelling_of,
     wanted_snapshot,
+    where_options_go,
 )
 from surecount.operate.lifecycle.restore import LATEST
 
@@ -73,9 +75,10 @@ def test_an_unknown_code_is_refused():
     ("launcher", "option"), [(APPLICATION, "initialSavepointPath"), (FLINK_RUN, "--fromSavepoint")]
 )
 def test_a_refusal_names_the_options_of_its_launcher(launcher, option):
-    with pytest.raises(SurecountError) as refused:
-        check_from_nothing("shop.aggregate", ["shop.results"], CHECKPOINT, ())
-    text = in_words_of(launcher, refused.value, acceptance([], [run(1, accepted=("not_newest",))]))
+    spelling = spelling_of(launcher, acceptance([], [run(1, accepted=("not_newest",))]))
+    refusals = [*of_no_state("shop.aggregate", ["shop.results"], CHECKPOINT), Refusal("snapshot_gone", "it is gone")]
+    text = "\n".join(refusal.worded(spelling) for refusal in refusals)
+    assert option in where_options_go(launcher) and "with --from;" not in text
     assert [part for part in (option, CHECKPOINT, "--accept not_newest@2:") if part not in text] == []
 
 

@@ -51,7 +51,7 @@ def test_a_program_that_submits_gets_the_warning(monkeypatch):
 
     in_topic(monkeypatch, key=None, headers=None)
     monkeypatch.setattr(control, "prepare", lambda *_: None)
-    monkeypatch.setattr(life, "check_outputs_empty", refuse)
+    monkeypatch.setattr(life, "of_earlier_output", refuse)
     shop, notes = pipeline(OUTSIDE), []
     with pytest.raises(SurecountError, match="outputs exist"):
         control.Control(shop, FILE, None, {}, on_note=notes.append).submit(shop.jobs)

@@ -14,4 +14,4 @@ from tests.support.snapshots import RUN, pipeline
 def test_a_job_whose_only_run_flink_refused_starts_without_a_snapshot(tmp_path: Path) -> None:
     shop, folder = pipeline(), Folder(tmp_path.as_uri())
     runs = [replace(RUN, refused=True)]
-    assert find(shop, shop.aggregate_job, Folders(folder, folder), runs, LATEST, {}, 1) is None
+    assert find(shop, shop.aggregate_job, Folders(folder, folder), runs, LATEST, {}, 1) == (None, [])

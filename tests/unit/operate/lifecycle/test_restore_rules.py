@@ -19,8 +19,8 @@ from surecount.errors import SurecountError
 from surecount.model.config import Pipeline
 from surecount.model.config.stored import config_of
 from surecount.model.refusals import check_codes, codes_of
-from surecount.operate.lifecycle.restore_rules import EARLIEST, check_restore, refused_successor, statement
-from tests.support.snapshots import CONTENT, HELD, NEWEST, RUN, checkpoint, pipeline, run
+from surecount.operate.lifecycle.restore_rules import EARLIEST, refused_successor, statement
+from tests.support.snapshots import CONTENT, HELD, NEWEST, RUN, check_restore, checkpoint, pipeline, run
 
 JOB = pipeline().aggregate_job
 ACCEPTABLE = codes_of("start")
