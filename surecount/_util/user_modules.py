@@ -11,15 +11,19 @@ import importlib
 import sys
 import sysconfig
 import traceback
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
 from types import ModuleType
+from typing import Any
 
 from surecount._util import shared_names
 from surecount._util.places import PACKAGE
 
 _NOT_DATA = (".py", ".pyc", ".pyi", ".typed", ".md")
+
+ARCHIVED: dict[str, Callable[[Any], Any]] = {}
+"""The functions of earlier runs, by the paths that :mod:`surecount.history.run_code` gives them in a spec."""
 
 
 def root_of(folder: Path, module: str) -> Path | None:
@@ -93,6 +97,12 @@ def make_importable(folder: Path, module: str) -> None:
     package.__path__ = [*dict.fromkeys([str(root / top), *getattr(package, "__path__", ())])]
 
 
+def function_at(path: str) -> Any:
+    """The function ``module:name``. This runs the user's code, which may raise anything."""
+    module, _, name = path.partition(":")
+    return ARCHIVED.get(path) or getattr(load(module), name)
+
+
 def load(module: str) -> ModuleType:
     """Import the module of a user's function. This runs the user's code, which may raise anything.
 
@@ -159,6 +169,11 @@ def in_folder(root: Path, top: str) -> dict[str, Path]:
     module = root / f"{top}.py"
     is_module = module.is_file() and not (root / top / "__init__.py").is_file()
     return {str(path.relative_to(root)): path for path in ([module] if is_module else (root / top).rglob("*.py"))}
+
+
+def top_names(folder: Path) -> set[str]:
+    """The names of a folder's top-level modules and packages. A folder of data files is no package."""
+    return {path.relative_to(folder).parts[0].removesuffix(".py") for path in folder.rglob("*.py")}
 
 
 def _has_data(package: Path) -> bool:

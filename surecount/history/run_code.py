@@ -1,7 +1,8 @@
 """The user's functions as a run had them, from the archive in the run ledger.
 
 A function fits only the fields and outputs of its own version. So whoever reads a record as the job did takes its spec
-from here. If the run had other code than this process has loaded, that spec names the functions in the archive.
+from here. If the run had other code than this process has loaded, that spec names the functions in the archive,
+which run in another process (``code_process.py``).
 
 The loaded code stands in if the ledger has no archive, or if the archive's functions cannot be imported here.
 """
@@ -13,12 +14,11 @@ import threading
 import zipfile
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
-from importlib import import_module
 
-from surecount._util import private_imports, temporary, user_modules
+from surecount._util import temporary, user_modules
 from surecount._util.foreign_text import visible
 from surecount.cluster.flink.run_ledger import CodeArchive
-from surecount.errors import SurecountError
+from surecount.errors import Retry, SurecountError
 from surecount.history.journal.entries import Recount
 from surecount.history.versions import ConfigVersion
 from surecount.model import loaded_code
@@ -27,7 +27,7 @@ from surecount.model.spec import Spec
 
 @dataclass
 class _Unpacked:
-    """The user's files of an archive, whose top-level modules ``tops`` are importable inside ``package``."""
+    """The user's files of an archive, with the top-level modules ``tops``. Specs name them as parts of ``package``."""
 
     folder: temporary.Folder
     package: str
@@ -46,9 +46,20 @@ class _Unpacked:
         """Why one of some functions cannot be imported. It is empty if all can."""
         for function in filter(self.has, functions):
             if function not in self.failures:
-                self.failures[function] = _import_failure(self.path_of(function)).replace(f"{self.package}.", "")
+                self.failures[function] = self._load(function)
             if self.failures[function]:
                 return self.failures[function]
+        return ""
+
+    def _load(self, function: str) -> str:
+        from surecount.history.code_process import ArchivedFunction  # it loads Arrow, which few commands need
+
+        try:
+            user_modules.ARCHIVED[self.path_of(function)] = ArchivedFunction(self.folder.path, function)
+        except Retry as error:  # a passing outage must not let other code count for the rest of this process
+            raise SurecountError(f"{function} of an earlier run cannot be imported: {error}", "try again") from error
+        except Exception as error:  # noqa: BLE001 - importing a user's module may raise anything
+            return visible(user_modules.text_of(error)[:300])
         return ""
 
 
@@ -141,16 +152,5 @@ def _unpack(archive: CodeArchive) -> _Unpacked:
                     packed.extractall(folder.path, archive.code.files)
             except (zipfile.BadZipFile, KeyError) as error:
                 raise SurecountError(f"{archive} cannot be read: {error}", "restore the file from a backup") from error
-            package = f"_surecount_code_{digest}"
-            private_imports.mount(package, folder.path)
-            _unpacked[digest] = _Unpacked(folder, package, private_imports.top_names(folder.path))
+            _unpacked[digest] = _Unpacked(folder, f"_surecount_code_{digest}", user_modules.top_names(folder.path))
         return _unpacked[digest]
-
-
-def _import_failure(function: str) -> str:
-    module, _, name = function.partition(":")
-    try:
-        getattr(import_module(module), name)
-    except (Exception, SystemExit) as error:  # noqa: BLE001 - importing a user's module may raise anything
-        return visible(user_modules.text_of(error)[:300])
-    return ""

@@ -44,7 +44,7 @@ class ConfigVersion:
     code: str = ""
     """The digest of the user's code and files in its runs. It is empty without any."""
     archive: run_ledger.CodeArchive | None = field(default=None, compare=False, kw_only=True)
-    """Where that code is kept. :mod:`surecount.history.run_code` imports it."""
+    """Where that code is kept. :mod:`surecount.history.run_code` loads it."""
     has_short_sets: bool = False
     """Whether its release kept distinct values only for ``source.horizon``, although a window was longer."""
 

@@ -5,12 +5,11 @@ from __future__ import annotations
 import json
 import sys
 from dataclasses import replace
-from types import ModuleType
 from typing import Any, NamedTuple
 
 import pytest
 
-from surecount.history import run_code
+from surecount.history import code_process, run_code
 from tests.simulation.histories.rules import ms_of
 from tests.simulation.meter import JANUARY
 from tests.simulation.owner import FEBRUARY, INGEST, INLINE, NO_IDS, Owner
@@ -289,8 +288,11 @@ def test_a_recount_takes_a_record_out_of_the_deleted_rejects(simulate):
 
 def after_a_lost_package(simulate: Any, monkeypatch: pytest.MonkeyPatch, rules: Rules) -> Gateway:
     """January has 2 units, which code has counted that imports a package. That is no longer installed."""
-    monkeypatch.setitem(sys.modules, "installed_rates", ModuleType("installed_rates"))
     gateway = Gateway(simulate, FIRST)
+    installed = gateway.run.file.with_name("installed")
+    (installed / "rates-1.dist-info").mkdir(parents=True)
+    (installed / "installed_rates.py").touch()
+    monkeypatch.syspath_prepend(installed)
     gateway.run.file.with_name("tariff.py").write_text(f"import installed_rates\n{TARIFF.format(events=FIRST.events)}")
     gateway.command("upgrade", "--yes")
     gateway.send(0)
@@ -298,8 +300,9 @@ def after_a_lost_package(simulate: Any, monkeypatch: pytest.MonkeyPatch, rules: 
     gateway.skip_to("2025-02-03")
     # The next command is a new process.
     monkeypatch.setattr(run_code, "_unpacked", {})
-    for name in [name for name in sys.modules if name.startswith(("_surecount_code_", "installed_rates"))]:
-        monkeypatch.delitem(sys.modules, name)
+    code_process._OTHER.end()
+    (installed / "installed_rates.py").unlink()
+    sys.modules.pop("installed_rates", None)
     return gateway
 
 

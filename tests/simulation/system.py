@@ -22,6 +22,7 @@ import pytest
 
 from surecount._util import clock
 from surecount.audit.tasks import planner
+from surecount.history import run_code
 from tests.simulation.errors import Unsupported
 from tests.simulation.scheduler import Task
 
@@ -29,6 +30,7 @@ if TYPE_CHECKING:
     from tests.simulation.world import World
 
 _JULIAN_1970 = 2_440_587.5
+_EXECUTE = subprocess.Popen._execute_child
 
 
 class VirtualClock(clock.Clock):
@@ -63,6 +65,7 @@ def simulated_system(world: World) -> Iterator[pytest.MonkeyPatch]:
         patch.setattr(socket, "gethostname", lambda: "simulation")
         patch.setattr(getpass, "getuser", lambda: "operator")
         patch.setattr(subprocess.Popen, "_execute_child", _refuse_program)
+        patch.setattr(run_code, "_unpacked", {})  # they are in the temporary folder of another world
         (temporary := world.folder / "tmp").mkdir(parents=True, exist_ok=True)
         patch.setattr(tempfile, "tempdir", str(temporary))  # the product deletes old folders there, by our clock
         if world.seed % 5 == 4:  # no simulated topic is large enough for the audit's tasks
@@ -85,7 +88,9 @@ def _entropy(seed: int) -> Callable[[int], bytes]:
     return urandom
 
 
-def _refuse_program(_process: object, command: object, *_: object) -> None:
+def _refuse_program(process: object, command: object, *others: object) -> None:
+    if "surecount.history.code_process" in str(command):
+        return _EXECUTE(process, command, *others)  # it only answers calls, in which no virtual time passes
     if "sifter" in str(command):
         raise OSError("no second process")  # then the caller reads the records itself
     raise Unsupported(f"a real program cannot run in virtual time: {command}")

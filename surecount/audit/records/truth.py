@@ -166,7 +166,11 @@ class Truth:
             return retried(lambda: schemas.contents(values, envelopes))
         if self._decode is None:
             return values
-        return self._decode_batch([*values]) if self._by_batch else list(map(self._decode_one, values))
+        if self._by_batch:
+            return self._decode_batch([*values])
+        if expect := getattr(self._decode, "surecount_expect", None):  # it runs in another process
+            expect(values)
+        return list(map(self._decode_one, values))
 
     def _document(self, content: Any, envelope: Envelope = NO_ENVELOPE) -> Document:
         if not isinstance(content, bytes):

@@ -62,9 +62,8 @@ def call_user_code[T](call: Callable[[], T], *expected: type[Exception], reason:
 
 def load(path: str, setting: str = "source.decode") -> Callable[[Any], object]:
     """Import the function ``module:name`` that a setting names. Raises SurecountError."""
-    module_name, _, name = path.partition(":")
     try:
-        function = getattr(user_modules.load(module_name), name)
+        function = user_modules.function_at(path)
     except (ImportError, AttributeError) as error:
         raise SurecountError(
             f"{setting} = {path!r} cannot be loaded: {error}",

@@ -117,7 +117,9 @@ class _Function:
         self._function = UserFunction(spec.format.function, spec)
 
     def parts(self, batch: Values, is_wanted: Bools) -> Iterator[Part]:
-        if self._function.takes_batches and is_wanted.any():
+        if not self._function.takes_batches:
+            self._function.expect(batch.values, is_wanted)
+        elif is_wanted.any():
             yield from self._parts(batch.values, np.flatnonzero(is_wanted))
 
     def _parts(self, values: pa.Array, rows: Int64s) -> Iterator[Part]:

@@ -11,6 +11,7 @@ import pyarrow as pa
 
 from surecount._util import user_modules
 from surecount.engine.decoding import memory, user_tables, verdicts
+from surecount.engine.decoding.columns import Bools
 from surecount.engine.decoding.verdicts import Record, Verdict
 from surecount.engine.fields import failures, reasons
 from surecount.engine.fields.reasons import RejectedError
@@ -45,6 +46,11 @@ class UserFunction:
         if columns is None or user_tables.text_bytes(columns, len(values)).max(initial=0) > _MAX_TEXT_BYTES:
             return None
         return lambda field: columns[replace(field, optional=False)]
+
+    def expect(self, values: pa.Array, is_wanted: Bools) -> None:
+        """Name the values that will be decoded one by one. A function in another process then takes them at once."""
+        if expect := getattr(self._function, "surecount_expect", None):
+            expect(values.filter(pa.array(is_wanted)).drop_null().to_pylist())
 
     def verdict(self, value: bytes, to_record: Callable[[Mapping[str, Any]], Record]) -> Verdict:
         """Decode one value, and apply the rules to its record; raises RejectedError."""
@@ -95,6 +101,5 @@ def rejecting(reason: str, *passing: type[BaseException]) -> Iterator[None]:
 
 def resolve(path: str) -> Callable[[Any], Any]:
     """Import the function at ``package.module:name``; raises ImportError or AttributeError."""
-    module, _, name = path.partition(":")
-    function: Callable[[Any], Any] = getattr(user_modules.load(module), name)
+    function: Callable[[Any], Any] = user_modules.function_at(path)
     return function
