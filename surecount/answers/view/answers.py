@@ -15,7 +15,7 @@ from surecount.answers.view.database import Database, RefusedDataError, TooLongE
 from surecount.answers.view.former import read_former
 from surecount.answers.view.layout import read_entries
 from surecount.answers.view.marks import notes_of
-from surecount.answers.view.migrations import readable
+from surecount.answers.view.migrations import EarlierTablesError, readable
 from surecount.answers.view.places import stores_of
 from surecount.answers.view.queries import BadQueryError, Query
 from surecount.answers.view.snapshots import (
@@ -146,6 +146,9 @@ class Answers:
             raise BadQueryError(error.message) from None
         except UnavailableError as error:
             member.breaker.failed(error.message)
+            return None
+        except EarlierTablesError as error:  # the other database may answer, and a view may be converting this one
+            member.breaker.failed(f"{member.database}: {error.message}; {error.hint}")
             return None
         member.breaker.succeeded()
         return found

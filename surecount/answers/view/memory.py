@@ -36,18 +36,17 @@ def memories_of(pipeline: Pipeline, on_down: Callable[[str], object] = lambda _:
 
 
 def _memory(pipeline: Pipeline, witness: str, database: Database) -> ViewMemory:
-    from sqlalchemy import select
-
     from surecount.answers.view.layout import read_generation
-    from surecount.answers.view.migrations import readable
+    from surecount.answers.view.migrations import has_adjustments
     from surecount.answers.view.positions import read_positions
     from surecount.answers.view.tables import Namespace, Tables
 
     with database.snapshot() as connection:
-        tables = readable(connection, Tables(Namespace.of(pipeline.name, in_postgres=database.is_postgres)))
+        # All versions have these columns. Tables that wait for their migration are a witness, too.
+        tables = Tables(Namespace.of(pipeline.name, in_postgres=database.is_postgres))
         positions = read_positions(connection, tables)
         generation = read_generation(connection, tables).number
-        adjusted = connection.execute(select(tables.adjusted.c.name).limit(1)).first()
+        is_adjusted = has_adjustments(connection, tables)
     read = {partition: position for partition, position in positions.items() if position.next_offset}
     return ViewMemory(
         witness=witness,
@@ -56,5 +55,5 @@ def _memory(pipeline: Pipeline, witness: str, database: Database) -> ViewMemory:
         offsets={partition: position.next_offset for partition, position in read.items()},
         max_ahead_ms=pipeline.source.max_ahead,
         generation=generation,
-        has_adjustments=adjusted is not None,
+        has_adjustments=is_adjusted,
     )

@@ -9,26 +9,26 @@
 | 6 | ``_generation``, from the second generation on. The first one still has version 5 |
 | 7 | ``updated_at``, emptied rows, ``kept_since`` for each aggregate, and two columns for an amount in SQLite |
 
-A view that writes calls :func:`migrate`. A reader may lack the right to, so it calls :func:`readable`.
+Only a view that writes calls :func:`migrate`. A reader may lack the right to, so :func:`readable` refuses them.
 """
 
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from typing import Any
 
-from sqlalchemy import Column, ColumnElement, Connection, Table, cast, false, null, select, update
+from sqlalchemy import Connection, Table, select, update
 from sqlalchemy.schema import SetColumnComment
 
 from surecount.answers.view.bulk import add_column, execute, index_changes, quoted
 from surecount.answers.view.database import read_clock
 from surecount.answers.view.entries import Entry
 from surecount.answers.view.records import format_ms, moment
-from surecount.answers.view.shown import ShownTables, shown_columns
-from surecount.answers.view.tables import POSTGRES, Namespace, Tables, exact_column
+from surecount.answers.view.shown import ShownTables
+from surecount.answers.view.tables import POSTGRES, Tables, exact_column
 from surecount.engine.fields.reasons import RejectedError
 from surecount.errors import SurecountError
 
@@ -46,6 +46,10 @@ _ADDED_TO_ENTRIES: dict[str, Any] = {
     "exact": {},
     "kept_since": "",
 }
+
+
+class EarlierTablesError(SurecountError):
+    """No view of this release has opened the tables yet."""
 
 
 def read_version(connection: Connection, tables: Tables) -> int:
@@ -138,10 +142,12 @@ def _add_updated_at(connection: Connection, table: Table, entry: Entry, stamp: s
 
 
 def readable(connection: Connection, tables: Tables, *, is_audited: bool = False) -> Tables:
-    """Return :class:`ShownTables`, with the rows and columns of migrated ones. Raises as :func:`read_version`."""
-    version = read_version(connection, tables)
-    if version < VERSION:
-        return _EarlierTables(tables.namespace, stored_entries(connection, tables), version)
+    """Return :class:`ShownTables`. Raises EarlierTablesError, and as :func:`read_version`."""
+    if (version := read_version(connection, tables)) < VERSION:
+        raise EarlierTablesError(
+            f"the view's tables have version {version}, of an earlier release",
+            f"`surecount view PIPELINE --once` converts them to version {VERSION}, and so does a start of `serve`",
+        )
     if is_audited:
         return ShownTables(tables.namespace, is_audited=True)
     if tables.for_reading is None:
@@ -149,8 +155,15 @@ def readable(connection: Connection, tables: Tables, *, is_audited: bool = False
     return tables.for_reading
 
 
+def has_adjustments(connection: Connection, tables: Tables) -> bool:
+    """Whether tables of any version have an adjustment."""
+    if read_version(connection, tables) < _ADJUSTMENTS_SINCE:
+        return False
+    return connection.execute(select(tables.adjusted.c.name).limit(1)).first() is not None
+
+
 def _lacking_columns(tables: Tables, entries: Sequence[Entry], version: int) -> dict[Table, Sequence[str]]:
-    """The columns that were added after a version, and that readers use, by their table."""
+    """The columns that were added after a version, but for those of version 7, by their table."""
     added: list[tuple[int, Table, Sequence[str]]] = [
         (_ADJUSTMENTS_SINCE, tables.books, ["adjusted", "voided"]),
         (_EXACT_FLOATS_SINCE, tables.missing, ["ended_by", "started_by"]),
@@ -161,42 +174,3 @@ def _lacking_columns(tables: Tables, entries: Sequence[Entry], version: int) -> 
         added.append((2, tables.all_keys(entry), [entry.partial]))
         added.append((_ADJUSTMENTS_SINCE, tables.corrections(entry), [entry.partial, *entry.adjustment]))
     return {table: names for since, table, names in added if version < since}
-
-
-class _EarlierTables(Tables):
-    """Tables of an earlier version. A subquery stands for each one that may lack columns."""
-
-    def __init__(self, namespace: Namespace, entries: Sequence[Entry], version: int) -> None:
-        super().__init__(namespace)
-        lacking = _lacking_columns(Tables(namespace), entries, version)
-        self._lacking = {table.name: names for table, names in lacking.items()}
-        self._subqueries: dict[str, Table] = {}
-        self.books = self._stand_in(self.books)
-        self.missing = self._stand_in(self.missing)
-        self.positions = self._stand_in(self.positions)
-        if version < _ADJUSTMENTS_SINCE:
-            no_rows: Any = select(*map(_value_of, self.adjusted.c)).where(false()).subquery(self.adjusted.name)
-            self.adjusted = no_rows
-
-    def _of_aggregate(self, name: str, entry: Entry, comment: str, columns: Callable[[], list[Column[Any]]]) -> Table:
-        return self._stand_in(super()._of_aggregate(name, entry, comment, columns))
-
-    def _stand_in(self, table: Table) -> Table:
-        if table.name not in self._subqueries:
-            self._subqueries[table.name] = _completed(table, self._lacking.get(table.name, ()))
-        return self._subqueries[table.name]
-
-
-def _completed(table: Table, lacking: Sequence[str]) -> Table:
-    """A subquery with the columns that readers use. Until version 7, the only column of an amount is exact."""
-    columns = [_value_of(column) if column.name in lacking else column for column in shown_columns(table)]
-    subquery: Any = select(*columns).subquery(table.name)
-    subquery.info = table.info
-    return subquery  # type: ignore[no-any-return]
-
-
-def _value_of(column: Column[Any]) -> ColumnElement[Any]:
-    """The value that :func:`migrate` gives an added column in the rows that exist."""
-    if column.name == "rounded_until":
-        return column.table.c.next_offset.label(column.name)
-    return cast(null() if column.server_default is None else false(), column.type).label(column.name)

@@ -12,6 +12,7 @@ from typing import Any
 import pytest
 
 from surecount.answers.view.answers import Answers
+from surecount.answers.view.memory import memories_of
 from surecount.answers.view.migrations import VERSION
 from surecount.answers.view.queries import parse
 from surecount.model.config import View
@@ -70,7 +71,7 @@ def test_jobs_spool_view_and_audit_of_the_release_continue(
 
     shop = Shop(folder, PRESENT, scenario, edit)
     try:
-        run_release(Shop(folder, release, scenario, edit), wait_for_postgres)
+        run_release(Shop(folder, release, scenario, edit), wait_for_positions)
         assert postgres.rows("SELECT version FROM shop._view") == [(VIEW_VERSIONS[scenario.release.version],)]
         continue_and_check(shop)
         assert postgres.rows("SELECT version FROM shop._view") == [(VERSION,)]
@@ -84,8 +85,20 @@ def test_jobs_spool_view_and_audit_of_the_release_continue(
         shop.stack.down(purge=True)
 
 
+def wait_for_positions(shop: Shop) -> None:
+    """Wait until both databases have read as much. The present code reads no more of an earlier release's tables."""
+    pipeline = shop.pipeline
+    views = [View(store=f"sqlite:///{shop.folder}/shop.db"), View(**pipeline.view.alternate.model_dump())]
+
+    def are_equal() -> bool:
+        first, second = (memories_of(pipeline.model_copy(update={"view": view})) for view in views)
+        return bool(first and second) and first[0].offsets == second[0].offsets
+
+    shop.wait(are_equal, "the same offsets in PostgreSQL and SQLite")
+
+
 def wait_for_postgres(shop: Shop) -> None:
-    """Wait until the present code reads the same windows from both databases, whichever version has written them."""
+    """Wait until both databases have the same windows."""
     pipeline = shop.pipeline
     views = [View(store=f"sqlite:///{shop.folder}/shop.db"), View(**pipeline.view.alternate.model_dump())]
     in_sqlite, in_postgres = (Answers(pipeline.model_copy(update={"view": view})) for view in views)

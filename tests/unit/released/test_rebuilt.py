@@ -104,6 +104,7 @@ def test_the_journal_the_statement_and_its_restated_rows_are_read(owner):
 def test_the_view_the_ledger_and_the_audits_of_the_second_generation_continue(owner):
     with closing(sqlite3.connect(owner.world.folder / "shop.db")) as database:
         assert database.execute("SELECT version FROM _view").fetchall() == [({"0.6.0": 7}.get(owner.release, 6),)]
+    owner.command("view", "--once")
     assert owner.ask("query", "monthly")["as_of"]["generation"] == 2
     assert [row["sum"]["amount"] for row in owner.rows()] == [53]
 
@@ -122,6 +123,7 @@ def test_the_view_the_ledger_and_the_audits_of_the_second_generation_continue(ow
 
 @few_cases(1)
 def test_voids_and_the_statement_outlive_a_mirror_and_another_rebuild(owner):
+    owner.command("view", "--once")
     statement = owner.statement()
     owner.mirror()
     assert owner.rebuild(3)["plan"]["void_origins"] == (0 if owner.ids else 2)

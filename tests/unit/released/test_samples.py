@@ -180,13 +180,12 @@ def test_the_spool_has_the_events_that_it_could_not_send(scenario: Scenario) -> 
 
 
 @few_cases(1)
-def test_the_view_answers_before_and_after_its_migration(scenario: Scenario, pipeline: Pipeline, copy: Path) -> None:
+def test_the_view_answers_after_its_migration(scenario: Scenario, pipeline: Pipeline, copy: Path) -> None:
     def totals(aggregate: str) -> tuple[int, int]:
         rows = json.loads(invoke("query", FILE, aggregate, "--json"))["rows"]
         return sum(row["count"] for row in rows), sum(row["sum"]["amount"] for row in rows)
 
     counted, names = scenario.counted(CLOSED), [aggregate.name for aggregate in pipeline.spec().aggregates]
-    assert {*map(totals, names)} == {(len(counted), sum(event["amount"] for event in counted))}
     fill(pipeline, pipeline.view, [])
     assert {*map(totals, names)} == {(len(counted), sum(event["amount"] for event in counted))}
     with closing(sqlite3.connect(copy / "shop.db")) as database:
@@ -339,6 +338,7 @@ def test_running_totals_are_read_from_their_topic_and_from_the_view(scenario: Sc
     assert scenario.has_running_totals(pipeline, outputs, OPEN)
     assert sum(records.read_running(value).total.count for value in dict(outputs).values() if value) == len(OPEN)
 
+    fill(pipeline, pipeline.view, [])
     rows = json.loads(invoke("query", FILE, "measures", "--open", "--json"))["rows"]
     counted = [scenario.as_sent(event) for event in OPEN if event not in scenario.voided]
     assert sum(row["count"] for row in rows if row.get("open")) == len(counted)

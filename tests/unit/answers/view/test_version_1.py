@@ -36,11 +36,10 @@ def test_old_tables_take_null_keys(view, request):
             connection.executescript((KEPT / "sqlite.sql").read_text())
     key = [{"field": "customer", "optional": True}, {"field": "shard", "type": "int", "optional": True}]
     pipeline = shop(view, key=key, sum=["partial"])
+    fill(pipeline, pipeline.view, [])
     assert paged(pipeline) == [("", 2, 1, False), ("ada", 1, 12, False), ("ada", 1, 10, False)]
     before = audited(pipeline)
     assert sum(numbers["count"] for row_key, numbers in before.items() if row_key[0] == "windows") == 23
-    fill(pipeline, pipeline.view, [])
-    assert audited(pipeline) == before
     for _ in range(2):
         marked = window("null", 0, 3, 1)[:-1] + b',"partial":true}'
         fill(pipeline, pipeline.view, [window(None, 0, 1, 1), window(None, 0, 2, 1, shard=None), marked])

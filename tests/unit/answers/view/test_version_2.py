@@ -7,7 +7,6 @@ from pathlib import Path
 
 from sqlalchemy import select
 
-from surecount.answers.view.contents import read_contents
 from surecount.answers.view.database import Database
 from surecount.answers.view.tables import Namespace, Tables
 from tests.support.filled_view import fill, shop, window
@@ -18,11 +17,11 @@ KEY = [{"field": "customer", "optional": True}, {"field": "shard", "type": "int"
 
 
 def state(pipeline):
-    """The view's id and version, and all its rows."""
+    """The view's id and version."""
     database = Database("shop", pipeline.view)
     about = Tables(Namespace.of("shop", in_postgres=database.is_postgres)).about
-    with database.connect() as connection, read_contents("shop", "primary", pipeline.view) as contents:
-        return *connection.execute(select(about.c.id, about.c.version)).one(), dict(contents.rows)
+    with database.connect() as connection:
+        return tuple(connection.execute(select(about.c.id, about.c.version)).one())
 
 
 def test_old_tables_answer_and_take_measures(view, request):
@@ -33,14 +32,14 @@ def test_old_tables_answer_and_take_measures(view, request):
         with closing(sqlite3.connect(view["store"].removeprefix("sqlite:///"))) as connection:
             connection.executescript((KEPT / "sqlite.sql").read_text())
     old, new = shop(view, key=KEY), shop(view, key=KEY, max=["amount"])
-    rows, (old_id, version, stored) = ask(old), state(old)
-    assert [(row["sum"]["amount"], "partial" in row) for row in rows] == [(10**40 - 5, False), (7, True)]
-    assert (version, [row["count"] for row in ask(old, group_by=["week"], zone="Asia/Tokyo")]) == (2, [13])
+    old_id, version = state(old)
+    assert version == 2
 
     fill(old, old.view, [])
-    new_id, version, migrated = state(old)
-    assert (version, migrated, ask(old)) == (7, stored, rows)
-    assert new_id != old_id  # so a view of version 2 that still runs is fenced
+    assert [(row["sum"]["amount"], "partial" in row) for row in ask(old)] == [(10**40 - 5, False), (7, True)]
+    assert [row["count"] for row in ask(old, group_by=["week"], zone="Asia/Tokyo")] == [13]
+    new_id, version = state(old)
+    assert version == 7 and new_id != old_id  # so a view of version 2 that still runs is fenced
 
     records = (json.loads(window("ada", hour, 1, 9, late=not hour)) | {"max": {"amount": 9}} for hour in (0, 2))
     fill(new, new.view, encoded(*records))

@@ -14,6 +14,7 @@ from surecount.answers.view.database import Database
 from surecount.answers.view.memory import memories_of
 from surecount.answers.view.queries import parse
 from surecount.answers.view.store import Store
+from surecount.errors import SurecountError
 from tests.support.examples import few_cases, full_suite_only
 from tests.support.filled_view import fill, shop
 from tests.support.measured_view import ask, encoded
@@ -54,28 +55,31 @@ def read_by_all(pipeline):
 
 @few_cases(1)
 @pytest.mark.parametrize("version", AGGREGATES)
-def test_each_reader_gets_the_same_before_and_after_the_migration(view, request, version):
+def test_readers_name_the_command_that_converts_the_tables_and_then_read_them(view, request, version):
     load(version, view, request)
     pipeline = shop(view, **AGGREGATES[version])
-    before = read_by_all(pipeline)
-    assert all(before)
+    cure = "surecount view PIPELINE --once"
+    with pytest.raises(SurecountError, match=cure):
+        ask(pipeline)
+    for reader in (read_contents("shop", "primary", pipeline.view), period_source.opened("shop", pipeline.view)):
+        with pytest.raises(SurecountError, match=cure), reader:
+            pass
+    [remembered] = memories_of(pipeline)  # it is a witness all the same
 
     with closing(Database("shop", pipeline.view)) as database:
         Store(database, "shop", {}).close()
-    assert read_by_all(pipeline) == before
+    assert all(read_by_all(pipeline)) and memories_of(pipeline) == [remembered]
 
 
 def test_a_field_keeps_the_column_reason(view, request):
     load(3, view, request)
     pipeline = shop(view, key=["customer"], sum=["reason"], max=["reason"])
+    fill(pipeline, pipeline.view, [])
     answers, query = Answers(pipeline), parse(pipeline, None)
-    [row], [late], books = ask(pipeline), answers.corrections(query).rows, answers.books().rows
+    [row], [late] = ask(pipeline), answers.corrections(query).rows
     assert (row["count"], row["sum"], row["max"], late["count"]) == (3, {"reason": 30}, {"reason": 20}, 1)
     with read_contents("shop", "primary", pipeline.view) as contents:
         assert len([*contents.rows]) == 3
-
-    fill(pipeline, pipeline.view, [])
-    assert (ask(pipeline), answers.corrections(query).rows, answers.books().rows) == ([row], [late], books)
 
     total = {"count": 2, "sum": {"reason": 10}, "max": {"reason": 6}}
     about = {"id": "void-1", "reason": "why", "total": total, "as_of": {"results": [1], "corrections": [1]}}
@@ -98,10 +102,11 @@ def test_a_void_takes_a_window_out_of_older_tables(view, request, version):
         with read_contents("shop", "primary", shop(view).view) as contents:
             return {row_key: numbers for row_key, numbers in contents.rows if row_key[0] == "windows"}
 
+    pipeline = shop(view, name="other")
+    fill(pipeline, pipeline.view, [])
     before = windows()
     (_, aggregate, *key, start, end), numbers = at, _ = next(iter(before.items()))
     void = {"aggregate": aggregate, "key": dict(zip(key[::2], key[1::2], strict=True)), "start": start, "end": end}
     void |= {"count": -numbers["count"], "sum": {}, "late_by_ms": 0, "adjustment": {"id": "void-1", "reason": "why"}}
-    pipeline = shop(view, name="other")
     fill(pipeline, pipeline.view, [json.dumps(void).encode()])
     assert windows() == {row_key: cells for row_key, cells in before.items() if row_key != at}

@@ -49,12 +49,10 @@ def test_answers_stay_and_sql_views_get_right(view, sql, topics):
     if sql.is_postgres:
         sql.run("""CREATE MATERIALIZED VIEW copied AS SELECT * FROM per_customer;
             CREATE PUBLICATION of_shop FOR TABLES IN SCHEMA shop""")
-    before = ask(pipeline, with_open=True)
-    assert [row["sum"]["price"] for row in before] == ["9.50", "99.00", "250.00", "7.25"]
-    assert topics.audit(pipeline).balanced
 
     with closing(topics.store(pipeline)) as store:
-        assert ask(pipeline, with_open=True) == before and topics.audit(pipeline).balanced
+        assert [row["sum"]["price"] for row in ask(pipeline, with_open=True)] == ["9.50", "99.00", "250.00", "7.25"]
+        assert topics.audit(pipeline).balanced
         assert sql.values("SELECT * FROM large") == ["eve"]
         [migrated_at] = sql.values("SELECT updated_at FROM _view WHERE version = 7")
         tables = [f"per_customer{suffix}" for suffix in ("", "_all_keys", "_corrections", "_running")]
