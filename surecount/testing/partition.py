@@ -7,7 +7,7 @@ far from another one with their id. These are taken at their own watermark, and 
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import lru_cache
 from itertools import pairwise
@@ -21,7 +21,6 @@ from surecount.engine.decoding.decode import Rejected
 from surecount.engine.dedup.id_log import Ids
 from surecount.engine.fields import times
 from surecount.engine.fields.reasons import BEYOND_HORIZON
-from surecount.engine.state.page_tree import NEVER
 from surecount.engine.windowing import families, window_bounds
 from surecount.engine.windowing.window_state import NO_WATERMARK
 from surecount.model.config import Pipeline
@@ -32,8 +31,6 @@ from surecount.testing.records import Record, as_batch
 _ROW = Field("\0row", "int")
 """A key field that keeps the corrections of records apart. No pipeline has a field of this name."""
 _ms = lru_cache(1024)(times.from_rfc3339)
-_Correction = tuple[int, str, dict[str, Any]]
-"""The row of a late record, and the key and the value of one of its corrections."""
 
 
 class OnePartition:
@@ -45,6 +42,8 @@ class OnePartition:
     def __init__(self, pipeline: Pipeline, records: Sequence[Record], stated: Mapping[int, int]) -> None:
         self._source, self._job = pipeline.source, LocalJob(pipeline)
         self.spec = self._job.spec
+        with_sets = [family for family in families.of(self.spec.aggregates) if family.with_sets]
+        self._with_sets = [aggregate for family in with_sets for aggregate in family.members]
         self.accepted: list[int] = []
         self.rejected: list[Rejected] = []
         self.duplicates: list[int] = []
@@ -98,54 +97,54 @@ class OnePartition:
                 self.filtered[name] = sorted(rows)
 
     def _count(self, columns: Columns, watermarks: Int64s) -> None:
-        """Count all events that are in time before any window closes. Each late record has its own corrections."""
-        in_time, late = {}, {}
-        for aggregate in self.spec.aggregates:
-            ends = window_bounds.ends(aggregate.window, window_bounds.starts(aggregate.window, columns.time_ms))
-            is_late = ends - 1 <= watermarks[columns.rows]
-            is_wanted = columns.wanted.get(aggregate.name, True)
-            in_time[aggregate.name], late[aggregate.name] = is_wanted & ~is_late, is_wanted & is_late
+        """Count the records that are in time before any window closes, and then the late ones of each watermark."""
         windows = self._job.windows
-        windows.count(replace(columns, wanted=in_time), NO_WATERMARK)
-
-        # A distinct count of a correction depends on the records before it. Other measures do not.
-        with_sets = [one for family in families.of(self.spec.aggregates) if family.with_sets for one in family.members]
-        others = [aggregate for aggregate in self.spec.aggregates if aggregate not in with_sets]
-        corrections = self._corrections_at_once(_wanted_by(others, columns, late), watermarks)
+        is_late = _are_late(self.spec.aggregates, columns, watermarks[columns.rows])
+        windows.count(columns.only(~is_late), NO_WATERMARK)
+        late = columns.only(is_late)
         results: list[Output] = []
-        for row, entries in _by_record(_wanted_by(with_sets, columns, late)):
-            watermark = int(watermarks[row])
+        for watermark in np.unique(watermarks[late.rows]).tolist():
             results += windows.close(watermark)
-            corrections += [(row, key, json.loads(value)) for key, value in windows.count(entries, watermark)]
+            self.corrections += self._corrections(late.only(watermarks[late.rows] == watermark), watermark)
         results += windows.close(int(watermarks[-1]))
+        self.results = _parsed(results, lambda value: (_ms(value["end"]), value["aggregate"]))
 
-        names = [*self.spec.by_name]
-        corrections.sort(key=lambda one: (one[0], names.index(one[2]["aggregate"]), _ms(one[2]["start"]), one[1]))
-        self.corrections = [value for _, _, value in corrections]
-        parsed = [(key, json.loads(value)) for key, value in results]
-        parsed.sort(key=lambda one: (_ms(one[1]["end"]), one[1]["aggregate"], _ms(one[1]["start"]), one[0]))
-        self.results = [value for _, value in parsed]
+    def _corrections(self, late: Columns, watermark: int) -> Iterator[dict[str, Any]]:
+        """Count some late records, and yield the corrections of each. In one batch, the engine would merge them."""
+        windows, names = self._job.windows, [*self.spec.by_name]
+        rows = np.unique(late.rows).tolist()
+        # A distinct count of a correction depends on the records before it. Other measures do not.
+        if len(rows) == 1 or _are_late(self._with_sets, late, watermark).any():
+            for row in rows:
+                corrections = windows.count(late.only(late.rows == row), watermark)
+                yield from _parsed(corrections, lambda value: names.index(value["aggregate"]))
+            return
+        windows.count(late, watermark)  # they may be in time for another aggregate
 
-    def _corrections_at_once(self, late: Columns, watermarks: Int64s) -> list[_Correction]:
-        """Correct closed windows by late events at one watermark, and then give each correction its own."""
-        if not len(late.rows):
-            return []
+        # A call takes over a millisecond, and in a file that is not sorted by time, nearly all records are late. So
+        # they go at once through a second pipeline, in which each is a key of its own.
         by_row = tuple(replace(aggregate, key=(_ROW, *aggregate.key)) for aggregate in self.spec.aggregates)
-        late = replace(late, fields={**late.fields, _ROW.column: pa.array(late.rows)})
-        corrections = []
-        for key, text in LocalWindows(replace(self.spec, aggregates=by_row)).count(late, END):
-            value = json.loads(text)
-            row = value["key"].pop(_ROW.name)
-            value["late_by_ms"] = min(int(watermarks[row]) + 1, NEVER - 1) - _ms(value["end"])
-            corrections.append((row, key, value))
-        return corrections
+        with_rows = replace(late, fields={**late.fields, _ROW.column: pa.array(late.rows)})
+        corrections = LocalWindows(replace(self.spec, aggregates=by_row)).count(with_rows, watermark)
+        for value in _parsed(corrections, lambda value: (value["key"][_ROW.name], names.index(value["aggregate"]))):
+            del value["key"][_ROW.name]
+            yield value
 
 
-def _wanted_by(aggregates: Sequence[Aggregate], columns: Columns, wanted: Mapping[str, Bools]) -> Columns:
-    """Return the entries that some aggregates want, for these alone."""
-    names = {aggregate.name for aggregate in aggregates}
-    masks = {name: mask & (name in names) for name, mask in wanted.items()}
-    return replace(columns, wanted=masks).only(np.logical_or.reduce([*masks.values()]))
+def _are_late(aggregates: Iterable[Aggregate], columns: Columns, watermarks: Int64s | int) -> Bools:
+    """Return the entries of the records that have a late event for one of some aggregates."""
+    is_late = np.zeros(len(columns.rows), bool)
+    for aggregate in aggregates:
+        ends = window_bounds.ends(aggregate.window, window_bounds.starts(aggregate.window, columns.time_ms))
+        is_late |= (ends - 1 <= watermarks) & columns.wanted.get(aggregate.name, True)
+    return np.isin(columns.rows, columns.rows[is_late])
+
+
+def _parsed(outputs: Iterable[Output], order: Callable[[dict[str, Any]], Any]) -> list[dict[str, Any]]:
+    """The values of outputs in an order, and then by the start of their windows and by key."""
+    values = [(key, json.loads(value)) for key, value in outputs]
+    values.sort(key=lambda pair: (order(pair[1]), _ms(pair[1]["start"]), pair[0]))
+    return [value for _, value in values]
 
 
 def _are_spread(ids: Ids, time_ms: Int64s, horizon_ms: int) -> Bools:
@@ -156,15 +155,3 @@ def _are_spread(ids: Ids, time_ms: Int64s, horizon_ms: int) -> Bools:
     np.maximum.at(latest, numbers, time_ms)
     are_spread: Bools = (latest - earliest > horizon_ms)[numbers]
     return are_spread
-
-
-def _by_record(columns: Columns) -> Iterable[tuple[int, Columns]]:
-    """Yield the row and the entries of each accepted record, in order."""
-    order = np.argsort(columns.rows, kind="stable")
-    rows, firsts = np.unique(columns.rows[order], return_index=True)
-    for row, entries in zip(rows.tolist(), np.split(order, firsts[1:]), strict=False):
-        indices = pa.array(entries)
-        fields = {name: column.take(indices) for name, column in columns.fields.items()}
-        wanted = {name: mask[entries] for name, mask in columns.wanted.items()}
-        own = replace(columns, rows=columns.rows[entries], time_ms=columns.time_ms[entries])
-        yield row, replace(own, fields=fields, wanted=wanted)

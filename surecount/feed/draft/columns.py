@@ -17,7 +17,9 @@ import pyarrow as pa
 import pyarrow.compute as pc
 from numpy.typing import NDArray
 
+from surecount.engine.fields.arrow_columns import to_list, to_mask
 from surecount.feed.encoders.types import Declared
+from surecount.feed.send.json_columns import numbers_of
 from surecount.model.spec import SCHEMA_MEMBER
 
 Value = str | bytes | bool | type[list[Any]] | type[dict[str, Any]]
@@ -52,7 +54,8 @@ class Column:
 
     ``declared`` is what each of the records' schemas says about the field; None for one that lacks it.
     ``default`` is its value in the records of those. ``is_base64`` says that Kafka Connect has written decimals.
-    ``had_points`` says that :meth:`drop_points` has changed the values.
+    ``had_points`` says that :meth:`without_points` has changed the values. ``encoded`` has the values once more, if
+    Arrow has found the equal ones already.
     """
 
     parts: tuple[str, ...]
@@ -63,14 +66,22 @@ class Column:
     default: str | int | float | bool | None = None
     is_base64: bool = False
     had_points: bool = False
+    encoded: pa.DictionaryArray | None = None
 
-    def drop_points(self) -> None:
+    @classmethod
+    def of_cells(cls, name: str, cells: pa.StringArray) -> Column:
+        """A column of a table. Each text becomes one Python object, however many cells have it."""
+        encoded = cells.drop_null().dictionary_encode()
+        rows = np.flatnonzero(to_mask(cells.is_valid())).tolist()
+        values = np.array(to_list(encoded.dictionary), object)[numbers_of(encoded.indices, np.int32)]
+        return cls((name,), rows, values.tolist(), len(cells), encoded=encoded)
+
+    def without_points(self) -> Column:
         """Take all values for integers, if they are, and some are written as pandas writes them: ``1001.0``."""
         if self.declared_kind or not all(map(_INTEGER.fullmatch, self.texts)) or all(map(str.isdigit, self.texts)):
-            return
+            return self
         values: list[Value] = [text_of(value).partition(".")[0].encode() for value in self.values]
-        # Replacing all attributes drops the cached properties.
-        self.__dict__ = replace(self, values=values, had_points=True).__dict__
+        return replace(self, values=values, had_points=True, encoded=None)
 
     @property
     def is_type_name(self) -> bool:
@@ -90,11 +101,15 @@ class Column:
     @cached_property
     def counts(self) -> Counter[Value]:
         """How often each value occurs."""
-        return Counter(self.values)
+        if self.encoded is None:
+            return Counter(self.values)
+        return Counter(dict(zip(to_list(self.encoded.dictionary), np.bincount(self.codes).tolist(), strict=True)))
 
     @cached_property
     def codes(self) -> NDArray[np.int64]:
         """A number below ``len(values)`` for each value. Equal values get equal numbers."""
+        if self.encoded is not None:
+            return numbers_of(self.encoded.indices, np.int32).astype(np.int64)
         first: dict[Value, int] = {}
         return np.fromiter(map(first.setdefault, self.values, count()), np.int64, len(self.values))
 
@@ -113,6 +128,8 @@ class Column:
         """``texts`` as an array, if they are so many that this pays, and are all valid Unicode."""
         if len(self.counts) < MANY_TEXTS:
             return None
+        if self.encoded is not None:
+            return self.encoded.dictionary
         try:
             return pa.array(self.texts, pa.string())
         except UnicodeEncodeError:  # JSON may have half of a surrogate pair

@@ -70,6 +70,7 @@ class _Guess:
     def __init__(self, sample: Sample, wishes: Wishes, topic: str) -> None:
         self._sample, self._wishes, self.draft = sample, wishes, Draft()
         self._zone = wishes.zone_of_windows
+        self._restore_integers()  # first, as it replaces columns
         self._by_name = {column.name: column for column in sample.columns}
         self._source, self._aggregate = self.draft.source, self.draft.aggregate
         self._source.settings["topics"] = [topic]
@@ -80,7 +81,6 @@ class _Guess:
             self._be_lenient("the cells of a table are texts" if sample.is_table else "records have a byte order mark")
         self._changes = changes.recognized(sample.columns)
         self._columns = self._of_new_rows()
-        self._restore_integers()
         choice = TimeChoice(sample, wishes, self._changes)
         times = choice.times
         self._use_time(choice)
@@ -118,11 +118,11 @@ class _Guess:
     def _restore_integers(self) -> None:
         """Read 1001.0 as 1001 in the fields that may become keys or ids. In a version, the point belongs there."""
         named = {*(self._wishes.keys or ()), *self._wishes.event_id}
-        for column in self._sample.columns:
+        for number, column in enumerate(self._sample.columns):
             is_version = "version" in column.name.lower()
             is_summed = column.name in (self._wishes.sums or ())
             if not (is_version or is_summed) and (column.name in named or measures.has_label_name(column)):
-                column.drop_points()
+                self._sample.columns[number] = column.without_points()
 
     def _doubt(self, setting: Literal["key", "sum"], fields: Sequence[Column], text: str) -> None:
         """Ask about a doubt on these guessed keys or sums. Once the user has named them, it is a warning."""

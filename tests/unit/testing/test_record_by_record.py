@@ -108,3 +108,14 @@ def test_batches_change_no_outcome(source, seed, monkeypatch):
     monkeypatch.setitem(sys.modules, "twice_for_batches", types.SimpleNamespace(twice=twice))
     pipeline, given = pipeline_of(SOURCES[source]), [*steps(random.Random(seed))]
     assert run(pipeline, given) == one_by_one(pipeline, given)
+
+
+@pytest.mark.parametrize("seed", range(2))
+def test_records_that_are_not_sorted_by_time_have_a_correction_each(seed):
+    """Most are late at the same watermark. Only distinct counts need them one by one."""
+    source = {"topics": ["in"], "event_time": {"field": "ms", "unit": "ms"}}
+    pipeline = config.parse({"name": "tried", "source": source, "aggregate": AGGREGATES[:2]}, "tried.toml")
+    draw = random.Random(seed)
+    given = draw.sample([step for step in steps(draw) if isinstance(step, Record)], 40)
+    outcome = run(pipeline, given)
+    assert len(outcome.corrections) > 20 and outcome == one_by_one(pipeline, given)
