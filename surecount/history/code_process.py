@@ -148,7 +148,7 @@ class _MappingThere(Mapping[Any, Any]):
         return value if is_there else default
 
     def __iter__(self) -> Iterator[Any]:
-        return iter(_OTHER.ask("read", self._handle, "keys", None))
+        yield from _OTHER.ask("read", self._handle, "keys", None)
 
     def __len__(self) -> int:
         return sum(1 for _ in self)
@@ -225,6 +225,10 @@ def _tops_of(folder: str) -> set[str]:
 
 
 _PLAIN = frozenset([NoneType, bool, int, float, str, bytes, list, tuple, dict])
+_BASES: tuple[tuple[type, Callable[[Any], object]], ...] = (
+    (str, str.__str__), (int, int.__int__), (float, float.__float__), (list, list), (tuple, list),
+)  # fmt: skip
+"""The readers of records take a subclass, such as a StrEnum, as its base."""
 _numbers = count()
 
 
@@ -246,10 +250,9 @@ class _Pickler(pickle.Pickler):
             handle = os.getpid(), next(_numbers)
             self.mappings[handle] = value
             return "mapping", handle
-        # The readers take a subclass, such as a StrEnum, as its base.
-        for base, plain in ((str, str.__str__), (int, int.__int__), (float, float.__float__), (list | tuple, list)):
+        for base, plain in _BASES:
             if isinstance(value, base):
-                return "plain", plain(value)  # type: ignore[operator]
+                return "plain", plain(value)
         return "other", type(value).__name__
 
 
