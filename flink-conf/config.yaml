@@ -59,6 +59,9 @@ application-result-store.delete-on-commit: false
 # Commands wait for a job's state and checkpoints through the REST API. By default, its answers are up to 3 s old.
 rest.cache.execution-graph.timeout: 100 ms
 rest.cache.checkpoint-statistics.timeout: 100 ms
+# A request makes the JobManager fetch metrics, but by default only every 10 s. After a job's start, `status` and
+# `doctor` would wait that long for its first ones.
+metrics.fetcher.update-interval: 2 s
 # If a TaskManager dies while the JobManager fetches its metrics, all metrics of the REST API stay as they are until that
 # request times out: by default, for 10 min. Savepoints are not limited by this.
 web.timeout: 30 s

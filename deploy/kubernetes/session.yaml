@@ -105,6 +105,7 @@ spec:
     taskmanager.jvm-exit-on-oom: "true"
     rest.cache.execution-graph.timeout: "100 ms"
     rest.cache.checkpoint-statistics.timeout: "100 ms"
+    metrics.fetcher.update-interval: "2 s"
     web.timeout: "30 s"
     web.submit.enable: "false"
     web.access-control-allow-origin: "none"

@@ -17,14 +17,14 @@ from surecount.cluster.flink.rest import Flink
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY, Stack
 from surecount.cluster.local.status import StackStatus
 from surecount.fates.rejects.tally import Tally
-from surecount.model.refusals import UNCHECKED, accepts_unchecked, check_codes
-from surecount.operate.doctor import health, lost_state, open_rejects
+from surecount.model.config import Kafka
+from surecount.model.refusals import UNCHECKED, check_codes
+from surecount.operate.doctor import health, open_rejects
 from surecount.operate.doctor.ask_kafka import or_unknown
-from surecount.operate.doctor.facts import Broken, Unknown
-from surecount.operate.doctor.findings import ALARMS, alarming, of_check, unchecked
+from surecount.operate.doctor.facts import Unknown
+from surecount.operate.doctor.findings import ALARMS
 from surecount.operate.doctor.formatting import rough_duration
 from surecount.operate.doctor.health import JobHealth, ViewHealth
-from surecount.operate.doctor.hiccups import confirmed
 
 _ENDED = ("FINISHED", "CANCELED", "FAILED")
 _ENDED_LISTED = 3
@@ -60,12 +60,19 @@ def status(
     check_codes("status", accept, health.CHECKS)
     stack = Stack(directory)
     found, jobs = _remote(Flink(flink), accept) if flink else _local(stack, accept)
-    is_local = not flink and stack.has_kafka
-    views, blind = _views(stack, accept) if found.ok and is_local else ([], [])
-    lost = _lost_state(stack, flink or found.flink_url, accept, is_local=is_local) if found.ok else []
-    rejects = _open_rejects(stack, flink or found.flink_url, is_local=is_local) if found.ok else {}
+    url = (flink or found.flink_url) if found.ok else None
+    is_local = found.ok and not flink and stack.has_kafka
+    kafka = stack.kafka_as_admin if is_local else None
+    views, findings = health.of_all_views(stack.kafka_as_admin, accept) if is_local else ([], [])
+    findings += health.of_books(Flink(url), kafka, accept) if url else []
+    rejects = _open_rejects(Flink(url), kafka) if url else {}
     checked: list[JobHealth | ViewHealth] = [*jobs, *views]
-    problems = [*found.problems, *(problem for one in checked for problem in one.problems), *blind, *lost]
+    problems = [*found.problems, *(problem for one in checked for problem in one.problems)]
+    for finding in findings:
+        if finding.state in ALARMS:
+            problems.append(f"{finding.seen}\n  → {finding.mend}")
+        else:
+            print_note(finding.seen)
     if as_json:
         shown = {"jobs": [*map(dataclasses.asdict, jobs)], "views": [*map(dataclasses.asdict, views)]}
         shown["open_rejects"] = [
@@ -93,42 +100,10 @@ def _remote(flink: Flink, accept: Collection[str]) -> tuple[StackStatus, list[Jo
     return StackStatus("", bool(jobs) or not problems, not problems, None, flink.url, None, (), tuple(problems)), jobs
 
 
-def _lost_state(stack: Stack, url: str | None, accept: Collection[str], *, is_local: bool) -> list[str]:
-    """The outputs without a run ledger, and the markers and adjustments without a journal. Prints what is unknown."""
-    if not url:
-        return []
-    findings = or_unknown(lambda: lost_state.of_cluster(Flink(url), stack.kafka_as_admin if is_local else None))
-    if isinstance(findings, Unknown):
-        findings = of_check("run_ledger", [unchecked(findings, "run ledgers and journals were not checked")])
-    else:
-        findings = of_check("journal", findings)
-    findings = alarming(findings, accept)
-    for finding in findings:
-        if finding.state not in ALARMS:
-            print_note(finding.seen)
-    return [f"{finding.seen}\n  → {finding.mend}" for finding in findings if finding.state in ALARMS]
-
-
-def _open_rejects(stack: Stack, url: str | None, *, is_local: bool) -> dict[str, Tally | None]:
+def _open_rejects(flink: Flink, kafka: Kafka | None) -> dict[str, Tally | None]:
     """The open rejects by pipeline. The other checks name what does not answer."""
-    if not url:
-        return {}
-    found = or_unknown(lambda: open_rejects.of_cluster(Flink(url), stack.kafka_as_admin if is_local else None))
+    found = or_unknown(lambda: open_rejects.of_cluster(flink, kafka))
     return {} if isinstance(found, Unknown) else found
-
-
-def _views(stack: Stack, accept: Collection[str]) -> tuple[list[ViewHealth], list[str]]:
-    """Check the views. Also returns a problem if an error or a lacking right prevents that."""
-    views = confirmed(
-        lambda: or_unknown(lambda: health.of_views(stack.kafka_as_admin)), lambda views: isinstance(views, Broken)
-    )
-    if not isinstance(views, Unknown):
-        return views, []
-    message = f"views were not checked: {views.why}"
-    if isinstance(views, Broken) or not accepts_unchecked("view", accept):
-        return [], [message]
-    print_note(message)
-    return [], []
 
 
 def complaint(problems: Sequence[str]) -> RenderableType:

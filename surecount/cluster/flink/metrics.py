@@ -22,8 +22,9 @@ _WAITS_MS, _WAITS_FOR = "decodingWaitsMs", "decodingWaitsFor"
 def refresh(flink: Flink) -> None:
     """Make Flink fetch current metrics of the running jobs. Raises SurecountError if they stay outdated.
 
-    A JobManager answers with the metrics of its last fetch, however old. A request also triggers a new fetch, at most
-    every 10 s (``metrics.fetcher.update-interval``), and only if the last one has ended or timed out (``web.timeout``).
+    A JobManager answers with the metrics of its last fetch, however old. A request also triggers a new fetch, if the
+    last one has ended or timed out (``web.timeout``), and at most once in ``metrics.fetcher.update-interval``. That is
+    2 s with flink-conf/, and 10 s by default.
     """
     if (job := next((job for job in flink.jobs() if job.state == "RUNNING"), None)) is None:
         return

@@ -21,8 +21,7 @@ from surecount.operate.doctor import ask_flink, ask_journal, ask_kafka, lost_sta
 from surecount.operate.doctor.ask_rights import lacking, transactional_ids
 from surecount.operate.doctor.checks import BEFORE_START, CHECKS
 from surecount.operate.doctor.facts import NOT_ASKED, AskFile, Away, Broken, Facts, KafkaFacts, LedgerFacts, Unknown
-from surecount.operate.doctor.findings import Row, alarming, examine, is_blind, of_check
-from surecount.operate.doctor.hiccups import confirmed
+from surecount.operate.doctor.findings import Finding, Row, examine, is_blind, run_checks
 from surecount.operate.doctor.schema_rules import ask_misfits, ask_records, ask_registry
 from surecount.operate.doctor.storage_rules import ask_checkpoints
 
@@ -44,19 +43,24 @@ def diagnose(
     """
     check_codes("doctor", accept, [check.id for check in CHECKS])
 
-    def look() -> Facts:
+    def look() -> list[Facts]:
         flink.free_slots()
         Admin(pipeline.kafka, trusts_one=True).metadata()
         facts = gather(pipeline, flink, environment, ask_file=ask_file)
         if away := next((fact for fact in (facts.kafka, facts.settings) if isinstance(fact, Away)), None):
             raise SurecountError(away.why)
-        return lost_state.with_witnesses(facts, flink)
+        return [lost_state.with_witnesses(facts, flink)]
 
-    facts = confirmed(look, lambda facts: is_blind(one for row in examine(CHECKS, facts) for one in row.findings))
-    # The monitor has an alert for a pathway's cluster that is down. Here, only its checks can tell.
-    remote = {name: Broken(kafka.why) if isinstance(kafka, Away) else kafka for name, kafka in facts.remote.items()}
-    rows = examine(CHECKS, replace(facts, remote=remote))
-    return [Row(row.check, tuple(alarming(of_check(row.check.id, row.findings), accept))) for row in rows]
+    def findings_of(facts: Facts) -> list[Finding]:
+        # The monitor has an alert for a pathway's cluster that is down. Here, only its checks can tell.
+        remote = {name: Broken(fact.why) if isinstance(fact, Away) else fact for name, fact in facts.remote.items()}
+        return [finding for row in examine(CHECKS, replace(facts, remote=remote)) for finding in row.findings]
+
+    # An outage is no hiccup, and each look would wait for it.
+    [(_, findings)] = run_checks(
+        look, findings_of, accept, lambda facts, findings: is_blind(findings) and not facts.has_outage
+    )
+    return [Row(check, tuple(finding for finding in findings if finding.check == check.id)) for check in CHECKS]
 
 
 def gather(

@@ -11,6 +11,7 @@ from surecount.cluster.flink.subtasks import Subtasks
 from surecount.model.refusals import accepts_unchecked, unchecked_code
 from surecount.operate.doctor.applications import is_of_application
 from surecount.operate.doctor.facts import Broken, Facts, Hidden, Unknown, UnknownFactError
+from surecount.operate.doctor.hiccups import confirmed
 
 State = Literal["ok", "unknown", "warn", "broken", "fail"]
 ORDER: tuple[State, ...] = ("ok", "unknown", "warn", "broken", "fail")
@@ -52,12 +53,7 @@ def unchecked(fact: Unknown, subject: str = "") -> Finding:
     return Finding("unknown", seen, is_hidden=isinstance(fact, Hidden))
 
 
-def of_check(check: str, findings: Iterable[Finding]) -> list[Finding]:
-    """Give findings the name of their check."""
-    return [replace(finding, check=check) for finding in findings]
-
-
-def alarming(findings: Iterable[Finding], accept: Collection[str]) -> list[Finding]:
+def _alarming(findings: Iterable[Finding], accept: Collection[str]) -> list[Finding]:
     """The findings for a command that must not succeed without each check, unless it is to ``accept`` that."""
     judged = []
     for finding in findings:
@@ -74,7 +70,36 @@ def is_blind(findings: Iterable[Finding]) -> bool:
     return {finding.state for finding in findings}.intersection(ALARMS) == {"broken"}
 
 
-Rule = Callable[[Facts], Iterable[Finding]]
+type Rule[F] = Callable[[F], Iterable[Finding]]
+
+
+def apply_rule[F](check: str, rule: Rule[F], facts: F) -> list[Finding]:
+    """The findings of a rule, with the name of its check. A fact that it needs, and that is unknown, is one, too."""
+    found: list[Finding] = []
+    try:
+        for finding in rule(facts):
+            found.append(finding)  # noqa: PERF402  # keep those before an UnknownFactError
+    except UnknownFactError as error:
+        found.append(unchecked(error.fact))
+    return [replace(finding, check=check) for finding in found]
+
+
+def run_checks[F](
+    look: Callable[[], Iterable[F]],
+    findings_of: Rule[F],
+    accept: Collection[str],
+    is_in_doubt: Callable[[F, list[Finding]], bool] = lambda _, findings: is_blind(findings),
+) -> list[tuple[F, list[Finding]]]:
+    """Look at some subjects, and return the facts about each with its findings. ``doctor`` and ``status`` call this.
+
+    While an error that has kept a check from looking is a subject's only alarm, it looks again. A check that may not
+    look is then broken, too, unless ``accept`` has its code.
+    """
+    checked = confirmed(
+        lambda: [(facts, [*findings_of(facts)]) for facts in look()],
+        lambda subjects: any(is_in_doubt(*subject) for subject in subjects),
+    )
+    return [(facts, _alarming(findings, accept)) for facts, findings in checked]
 
 
 @dataclass(frozen=True)
@@ -88,7 +113,7 @@ class Check:
     looks_at: str
     why: str
     mend: str
-    rule: Rule
+    rule: Rule[Facts]
     before_start: bool = False
     costly: bool = False
 
@@ -133,7 +158,10 @@ class Row:
 
 def examine(checks: Iterable[Check], facts: Facts) -> list[Row]:
     """Run checks. A fact that is unknown becomes a finding. During an outage none is broken: that is the one alarm."""
-    rows = [Row(check, _findings(check.rule, facts)) for check in checks]
+    rows = []
+    for check in checks:
+        nothing = Finding("unknown", "there was nothing to check", check=check.id)
+        rows.append(Row(check, tuple(apply_rule(check.id, check.rule, facts)) or (nothing,)))
     if is_of_application(facts):
         rows = [*map(_for_application, rows)]
     return [Row(row.check, tuple(map(_explained, row.findings))) for row in rows] if facts.has_outage else rows
@@ -148,13 +176,3 @@ def _for_application(row: Row) -> Row:
 
 def _explained(finding: Finding) -> Finding:
     return replace(finding, state="unknown", mend="") if finding.state == "broken" else finding
-
-
-def _findings(rule: Rule, facts: Facts) -> tuple[Finding, ...]:
-    found: list[Finding] = []
-    try:
-        for finding in rule(facts):
-            found.append(finding)  # noqa: PERF402  # keep those before an UnknownFactError
-    except UnknownFactError as error:
-        found.append(unchecked(error.fact))
-    return tuple(found) or (Finding("unknown", "there was nothing to check"),)

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass
+from functools import cached_property, partial
+from typing import NamedTuple
 
 from surecount._util import clock
 from surecount._util.wording import plural
@@ -22,17 +24,13 @@ from surecount.errors import SurecountError
 from surecount.history.cuts.checkpointed_output import left_unwritten
 from surecount.model.config import Job, Kafka, Pipeline
 from surecount.model.refusals import UNCHECKED, check_codes
-from surecount.operate.doctor import flow_rules, replicas, topic_ids
+from surecount.operate.doctor import flow_rules, lost_state, replicas, topic_ids
 from surecount.operate.doctor.ask_flink import job_facts
 from surecount.operate.doctor.ask_kafka import or_unknown
-from surecount.operate.doctor.facts import NOT_ASKED, Hidden, JobFacts, Unknown
-from surecount.operate.doctor.findings import Finding, alarming, is_blind, of_check, unchecked
-from surecount.operate.doctor.hiccups import confirmed
+from surecount.operate.doctor.facts import Hidden, JobFacts, Unknown
+from surecount.operate.doctor.findings import Finding, Rule, apply_rule, is_blind, run_checks, unchecked
 from surecount.operate.doctor.job_rules import check_job, check_lost_commits
 from surecount.operate.doctor.view_rules import check_stores
-
-CHECKS = ("committed_output", "failed_commits", "in_sync", "journal", "run_ledger", "same_topics", "view", "watermarks")
-"""The checks of ``status`` that may lack a right. They have the names of the doctor's, if it has them, too."""
 
 _FINE = ("RUNNING", "FINISHED", "CANCELED")
 # Flink has few facts about jobs in other states, which begin or end.
@@ -63,8 +61,8 @@ def of_jobs(
     So is a check that may not look, unless ``accept`` has its code.
     """
     check_codes("status", accept, CHECKS)
-    checked = confirmed(lambda: _check_all(flink, names), lambda jobs: any(is_blind(findings) for _, findings in jobs))
-    return [_health(job, alarming(findings, accept)) for job, findings in checked]
+    checked = run_checks(lambda: _listed_jobs(flink, names), _findings_of_job, accept)
+    return [_health(listed.job, findings) for listed, findings in checked]
 
 
 def of_cluster(flink: Flink, *, accept: Collection[str] = (UNCHECKED,)) -> tuple[list[str], list[JobHealth]]:
@@ -74,16 +72,31 @@ def of_cluster(flink: Flink, *, accept: Collection[str] = (UNCHECKED,)) -> tuple
     return ([*problems, jobs.why], []) if isinstance(jobs, Unknown) else (problems, jobs)
 
 
-def _check_all(flink: Flink, names: Collection[str] | None) -> list[tuple[FlinkJob, list[Finding]]]:
-    jobs = [job for job in flink.jobs() if names is None or job.name in names]
-    newest = {job.name: job for job in reversed(jobs)}
-    doubled = runs_twice(jobs)
-    cluster = _Cluster(flink, or_unknown(lambda: Folders.of(flink)), or_unknown(lambda: metrics.refresh(flink)))
-    with ExitStack() as stack:
-        if any(job.state == "CANCELED" for job in newest.values()):
-            with suppress(SurecountError):  # each check that needs a snapshot reports it
-                stack.enter_context(kept_reader(environment_for(flink)))
-        return [(job, _check(cluster, job, doubled.get(job.id), replaced=newest[job.name] != job)) for job in jobs]
+def of_books(flink: Flink, kafka: Kafka | None, accept: Collection[str]) -> list[Finding]:
+    """Find outputs without a run ledger, and markers and adjustments without a journal."""
+
+    def findings_of(found: list[Finding] | Unknown) -> list[Finding]:
+        if isinstance(found, Unknown):
+            return apply_rule("run_ledger", partial(_not_checked, "run ledgers and journals"), found)
+        return apply_rule("journal", list, found)
+
+    [(_, findings)] = run_checks(lambda: [or_unknown(lambda: lost_state.of_cluster(flink, kafka))], findings_of, accept)
+    return findings
+
+
+def of_all_views(kafka: Kafka, accept: Collection[str]) -> tuple[list[ViewHealth], list[Finding]]:
+    """As :func:`of_views`, or else a finding that says why they were not checked."""
+    [(views, findings)] = run_checks(
+        lambda: [or_unknown(lambda: of_views(kafka))],
+        partial(apply_rule, "view", partial(_not_checked, "views")),
+        accept,
+    )
+    return [] if isinstance(views, Unknown) else views, findings
+
+
+def _not_checked(subjects: str, fact: object) -> Iterator[Finding]:
+    if isinstance(fact, Unknown):
+        yield unchecked(fact, f"{subjects} were not checked")
 
 
 def _health(job: FlinkJob, findings: Sequence[Finding]) -> JobHealth:
@@ -136,97 +149,159 @@ def runs_twice(jobs: Sequence[FlinkJob]) -> dict[str, str]:
     }
 
 
+class _LedgerJob(NamedTuple):
+    """A job as the run ledger knows it."""
+
+    run: Run
+    pipeline: Pipeline
+    job: Job
+
+
 @dataclass(frozen=True)
-class _Cluster:
-    """Flink, its snapshot folders, and the reason if its metrics are out of date."""
+class _ListedJob:
+    """A job in Flink's list. Its facts are read when a rule needs them.
+
+    ``stale`` is the reason if Flink's metrics are out of date. It ``is_replaced`` if a newer job has its name.
+    """
 
     flink: Flink
     folders: Folders | Unknown
     stale: Unknown | None
+    job: FlinkJob
+    doubled: str | None
+    is_replaced: bool
 
-    def ledger(self, job: FlinkJob) -> Ledger | Unknown:
-        return self.folders if isinstance(self.folders, Unknown) else Ledger(self.folders.savepoints, job.name)
+    @cached_property
+    def ledger(self) -> Ledger | Unknown | None:
+        """None for another program's job, whose name may be no valid folder."""
+        if not _OURS.search(self.job.name):
+            return None
+        return self.folders if isinstance(self.folders, Unknown) else Ledger(self.folders.savepoints, self.job.name)
 
-    def facts(self, job: FlinkJob, topics: Collection[str] = ()) -> JobFacts:
-        return job_facts(self.flink, job, topics, self.stale)
+    @cached_property
+    def known(self) -> _LedgerJob | Unknown | None:
+        """None if the ledger does not know the job. It is another program's then, so only the general rules apply."""
+        ledger = self.ledger
+
+        def look() -> _LedgerJob | None:
+            if not isinstance(ledger, Ledger) or (run := run_of(ledger.runs(), self.job.id)) is None:
+                return None
+            pipeline = run.pipeline()
+            prefix = pipeline.aggregate_job.name.removesuffix("aggregate")
+            return _LedgerJob(run, pipeline, pipeline.job(self.job.name.removeprefix(prefix)))
+
+        return ledger if isinstance(ledger, Unknown) else or_unknown(look)
+
+    @property
+    def running(self) -> _LedgerJob | Unknown | None:
+        """:attr:`known`, while the job runs."""
+        return self.known if self.job.state in _CHECKED else None
+
+    @cached_property
+    def facts(self) -> JobFacts:
+        topics = self.known.job.inputs if isinstance(self.known, _LedgerJob) else ()
+        return job_facts(self.flink, self.job, topics, self.stale)
+
+    @cached_property
+    def topic_ids(self) -> Mapping[str, str] | Unknown:
+        assert isinstance(self.known, _LedgerJob)
+        ids = topic_ids.current_ids(self.known.pipeline, self.known.job)
+        # The brokers may require client properties, which the ledger does not hold.
+        return Hidden(ids.why) if isinstance(ids, Unknown) else ids
 
 
-def _check(cluster: _Cluster, job: FlinkJob, doubled: str | None, *, replaced: bool) -> list[Finding]:
-    if _RECOUNT.search(job.name):
-        return [*_check_recount(cluster, job, replaced=replaced)]
-    findings = [Finding("fail", doubled)] if doubled else []
-    if job.state not in _FINE and not replaced:
-        cause = cluster.flink.cause(job.id)
-        findings.append(Finding("fail", f"{job.name} is {job.state}{f': {cause}' if cause else ''}"))
-    if not _OURS.search(job.name):  # it has no ledger, and its name may be no valid folder
-        return findings + (check_job(cluster.facts(job), clock.now_ms()) if job.state in _CHECKED else [])
-    ledger = cluster.ledger(job)
+def _listed_jobs(flink: Flink, names: Collection[str] | None) -> Iterator[_ListedJob]:
+    jobs = [job for job in flink.jobs() if names is None or job.name in names]
+    newest = {job.name: job for job in reversed(jobs)}
+    doubled = runs_twice(jobs)
+    folders, stale = or_unknown(lambda: Folders.of(flink)), or_unknown(lambda: metrics.refresh(flink))
+    with ExitStack() as stack:
+        if any(job.state == "CANCELED" for job in newest.values()):
+            with suppress(SurecountError):  # each check that needs a snapshot reports it
+                stack.enter_context(kept_reader(environment_for(flink)))
+        for job in jobs:
+            yield _ListedJob(flink, folders, stale, job, doubled.get(job.id), is_replaced=newest[job.name] != job)
+
+
+def _findings_of_job(listed: _ListedJob) -> Iterator[Finding]:
+    if _RECOUNT.search(listed.job.name):
+        # It changes no number, and its command reports a failure. So that is only a note here.
+        if listed.job.state in ("FAILED", "RESTARTING") and not listed.is_replaced:
+            yield Finding("warn", f"{listed.job.name} is {listed.job.state}, and has changed nothing{_cause(listed)}")
+        return
+    yield from _state(listed)
+    for check, rule in _JOB_RULES.items():
+        yield from apply_rule(check, rule, listed)
+
+
+def _state(listed: _ListedJob) -> Iterator[Finding]:
+    """The rules that ask only Flink. They apply to the jobs of other programs, too."""
+    job = listed.job
+    if listed.doubled:
+        yield Finding("fail", listed.doubled)
+    if job.state not in _FINE and not listed.is_replaced:
+        yield Finding("fail", f"{job.name} is {job.state}{_cause(listed)}")
     if job.state in _CHECKED:
-        findings += _check_running(cluster, job, ledger)
-    if not replaced and not isinstance(ledger, Unknown):
-        findings += of_check(
-            "committed_output", _check_cancelled(cluster, job, ledger) if job.state == "CANCELED" else []
-        )
-        lost = or_unknown(ledger.lost)
-        of_commits = unchecked(lost, job.name) if isinstance(lost, Unknown) else check_lost_commits(job.name, lost)
-        findings += of_check("failed_commits", [of_commits])
-    return findings
+        yield from check_job(listed.facts, clock.now_ms())
 
 
-def _check_cancelled(cluster: _Cluster, job: FlinkJob, ledger: Ledger) -> list[Finding]:
+def _cause(listed: _ListedJob) -> str:
+    cause = listed.flink.cause(listed.job.id)
+    return f": {cause}" if cause else ""
+
+
+def _run_ledger(listed: _ListedJob) -> Iterator[Finding]:
+    if isinstance(known := listed.running, Unknown):
+        yield unchecked(known, f"{listed.job.name}: {flow_rules.NOT_CHECKED}")
+        yield Finding("unknown", f"{listed.job.name}: its topics are unknown: {known.why}")
+
+
+def _watermarks(listed: _ListedJob) -> Iterator[Finding]:
+    if isinstance(known := listed.running, _LedgerJob):
+        yield from flow_rules.check_job(listed.facts, known.pipeline, known.job, known.run, clock.now_ms())
+
+
+def _in_sync(listed: _ListedJob) -> Iterator[Finding]:
+    if isinstance(known := listed.running, _LedgerJob) and not isinstance(listed.topic_ids, Unknown):
+        yield from replicas.check_job(listed.job.name, known.pipeline.kafka, {*known.job.inputs, *known.job.outputs})
+
+
+def _same_topics(listed: _ListedJob) -> Iterator[Finding]:
+    if isinstance(known := listed.running, _LedgerJob):
+        yield from topic_ids.check_job(listed.job.name, known.run, listed.topic_ids)
+
+
+def _committed_output(listed: _ListedJob) -> Iterator[Finding]:
     """A job that is cancelled between a checkpoint and its commit leaves output that only a start writes."""
+    if listed.job.state != "CANCELED" or listed.is_replaced or not isinstance(listed.ledger, Ledger):
+        return
 
-    def look() -> list[Finding]:
-        if (run := run_of(ledger.runs(), job.id)) is None:
-            return []
-        pipeline = run.pipeline()
-        ours = _job_of(pipeline, job)
-        ids_of(pipeline.kafka, ours.outputs)  # fails sooner than the JVM that asks for transactions
-        error = left_unwritten(pipeline, ours, cluster.flink)
-        return [] if error is None else [Finding("fail", f"{error.message}; `surecount start` writes it")]
+    def look(known: _LedgerJob) -> SurecountError | None:
+        ids_of(known.pipeline.kafka, known.job.outputs)  # fails sooner than the JVM that asks for transactions
+        return left_unwritten(known.pipeline, known.job, listed.flink)
 
-    findings = or_unknown(look)
-    if isinstance(findings, Unknown):
-        return [unchecked(findings, f"{job.name}: whether it has committed all output is unknown")]
-    return findings
-
-
-def _job_of(pipeline: Pipeline, job: FlinkJob) -> Job:
-    return pipeline.job(job.name.removeprefix(pipeline.aggregate_job.name.removesuffix("aggregate")))
+    known = listed.known
+    left = or_unknown(partial(look, known)) if isinstance(known, _LedgerJob) else known
+    if isinstance(left, Unknown):
+        yield unchecked(left, f"{listed.job.name}: whether it has committed all output is unknown")
+    elif left is not None:
+        yield Finding("fail", f"{left.message}; `surecount start` writes it")
 
 
-def _check_recount(cluster: _Cluster, job: FlinkJob, *, replaced: bool) -> Iterator[Finding]:
-    """A recount's job changes no number, and its command reports a failure. So that is only a note here."""
-    if job.state in ("FAILED", "RESTARTING") and not replaced:
-        cause = cluster.flink.cause(job.id)
-        yield Finding("warn", f"{job.name} is {job.state}, and has changed nothing{f': {cause}' if cause else ''}")
+def _failed_commits(listed: _ListedJob) -> Iterator[Finding]:
+    if isinstance(listed.ledger, Ledger) and not listed.is_replaced:
+        name, lost = listed.job.name, or_unknown(listed.ledger.lost)
+        yield unchecked(lost, name) if isinstance(lost, Unknown) else check_lost_commits(name, lost)
 
 
-def _check_running(cluster: _Cluster, job: FlinkJob, ledger: Ledger | Unknown) -> list[Finding]:
-    """Check a running job. A fact that is unknown is a finding.
+_JOB_RULES: dict[str, Rule[_ListedJob]] = {
+    "run_ledger": _run_ledger,
+    "watermarks": _watermarks,
+    "in_sync": _in_sync,
+    "same_topics": _same_topics,
+    "committed_output": _committed_output,
+    "failed_commits": _failed_commits,
+}
 
-    A job that the ledger does not know is another program's, so only the general rules apply.
-    """
-    now_ms = clock.now_ms()
-    run = ledger if isinstance(ledger, Unknown) else or_unknown(lambda: run_of(ledger.runs(), job.id))
-    pipeline = or_unknown(run.pipeline) if isinstance(run, Run) else run
-    if pipeline is None:
-        return check_job(cluster.facts(job), now_ms)
-    if isinstance(pipeline, Unknown) or not isinstance(run, Run):
-        cause = pipeline if isinstance(pipeline, Unknown) else NOT_ASKED
-        return [
-            *check_job(cluster.facts(job), now_ms),
-            *of_check("run_ledger", [unchecked(cause, f"{job.name}: {flow_rules.NOT_CHECKED}")]),
-            Finding("unknown", f"{job.name}: its topics are unknown: {cause.why}"),
-        ]
-    ours = _job_of(pipeline, job)
-    facts = cluster.facts(job, ours.inputs)
-    findings = [
-        *check_job(facts, now_ms),
-        *of_check("watermarks", flow_rules.check_job(facts, pipeline, ours, run, now_ms)),
-    ]
-    if isinstance(ids := topic_ids.current_ids(pipeline, ours), Unknown):
-        ids = Hidden(ids.why)  # the brokers may require client properties, which the ledger does not hold
-    else:
-        findings += of_check("in_sync", replicas.check_job(job.name, pipeline.kafka, {*ours.inputs, *ours.outputs}))
-    return [*findings, *of_check("same_topics", topic_ids.check_job(job.name, run, ids))]
+CHECKS = tuple(sorted([*_JOB_RULES, "journal", "view"]))
+"""The checks of ``status`` that may lack a right. They have the names of the doctor's, if it has them, too."""

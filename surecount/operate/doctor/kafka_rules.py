@@ -37,7 +37,7 @@ _INTERNAL_SETTINGS = {
 }
 
 
-def per_cluster(rule: Callable[[Facts, str, KafkaFacts], Iterator[Finding]]) -> Rule:
+def per_cluster(rule: Callable[[Facts, str, KafkaFacts], Iterator[Finding]]) -> Rule[Facts]:
     """Apply a rule to each cluster. A fact that is unknown for one cluster does not affect the others."""
 
     @wraps(rule)

@@ -167,4 +167,4 @@ def test_status_fails_if_an_error_hides_the_views(monkeypatch, error, accept, co
     monkeypatch.setattr(status, "Stack", lambda _: stack)
     monkeypatch.setattr(health, "of_views", fail)
     problems = json.loads(invoke("status", "--json", *accept, expect=code))["problems"]
-    assert problems == code * ["views were not checked: no list of groups"]
+    assert [problem.splitlines()[0] for problem in problems] == code * ["views were not checked: no list of groups"]
