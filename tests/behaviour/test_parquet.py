@@ -3,7 +3,8 @@
 import io
 import json
 import tracemalloc
-from datetime import UTC, datetime
+from dataclasses import replace
+from datetime import UTC, date, datetime
 from decimal import Decimal
 from fractions import Fraction
 
@@ -69,8 +70,8 @@ def test_numbers_are_exact_and_times_are_timestamps():
     )
     row = WINDOW | {
         "key": {"customer": "=acme", "shard": None},
-        "sum": {"tokens": 2**70, "usage.price": "12345678901234567890.000000001"},
-        "avg": {"tokens": {"sum": 2**70, "count": 2}},
+        "sum": {"tokens": 2**63 - 1, "usage.price": "12345678901234567890.000000001"},
+        "avg": {"tokens": {"sum": 2**63 - 1, "count": 2}},
         "distinct": {"user": 1},
         "lower_bound": {"distinct": ["user"]},
     }
@@ -82,13 +83,14 @@ def test_numbers_are_exact_and_times_are_timestamps():
         {
             "window_start": datetime(2026, 3, 1, tzinfo=UTC),
             "window_end": datetime(2026, 3, 1, 1, tzinfo=UTC),
+            "window_date": date(2026, 3, 1),
             "customer": "=acme",
             "shard": None,
             "count": 2,
             "late": 0,
-            "tokens": 2**70,
+            "tokens": 2**63 - 1,
             "usage_price": Decimal("12345678901234567890.000000001"),
-            "avg_sum_tokens": 2**70,
+            "avg_sum_tokens": 2**63 - 1,
             "avg_count_tokens": 2,
             "distinct_user": 1,
             "lower_bound": "distinct.user",
@@ -152,8 +154,20 @@ def test_fields_with_like_names_keep_their_own_columns():
 
 
 def test_a_sum_that_does_not_fit_is_refused_and_not_rounded():
+    with pytest.raises(SurecountError, match=r'(?s)a value of tokens does not fit .* type = "decimal"'):
+        table_of(question(key=[], sum=["tokens"]), [WINDOW | {"sum": {"tokens": 2**63}}])
+    wide = question(key=[], sum=[{"field": "tokens", "type": "decimal", "scale": 0}])
+    assert table_of(wide, [WINDOW | {"sum": {"tokens": str(2**63)}}])["tokens"].to_pylist() == [2**63]
     with pytest.raises(SurecountError, match="a value of tokens does not fit"):
-        table_of(question(key=[], sum=["tokens"]), [WINDOW | {"sum": {"tokens": 10**38}}])
+        table_of(wide, [WINDOW | {"sum": {"tokens": str(10**38)}}])
+
+
+def test_a_window_has_the_date_of_its_own_zone_and_a_field_keeps_its_name():
+    march = WINDOW | {"start": "2026-02-28T23:00:00Z", "end": "2026-03-31T22:00:00Z", "key": {"window_date": "x"}}
+    query = question(key=["window_date"], window="1 month", zone="Europe/Berlin")
+    for asked in (query, replace(query, zone="America/New_York")):
+        [row] = table_of(asked, [march]).to_pylist()
+        assert (row["window_date"], row["window_date_"]) == ("x", date(2026, 3, 1))
 
 
 def test_memory_does_not_grow_with_the_rows(monkeypatch, tmp_path):

@@ -22,6 +22,7 @@ for name, value in {
     tables.get_config().set(name, value)
 tables.execute_sql(statement)
 columns = "customer, CAST(window_start AS STRING), `count`, tokens, CAST(price AS STRING), `open`"
+columns += ", CAST(window_date AS STRING)"
 with tables.execute_sql(f"SELECT {columns} FROM totals WHERE `count` > 0").collect() as changes:
     for row in changes:
         print(json.dumps([str(row.get_row_kind()), *row]), flush=True)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from datetime import datetime
+from datetime import date, datetime
 from decimal import Decimal
 from itertools import batched
 from typing import IO, Any, NamedTuple, Protocol
@@ -11,11 +11,13 @@ from typing import IO, Any, NamedTuple, Protocol
 import pyarrow as pa
 import pyarrow.parquet as pq
 
-from surecount.answers.view.entries import AS_OF, OPEN, PARTIAL
+from surecount.answers.view.entries import AS_OF, DATE, OPEN, PARTIAL
 from surecount.answers.view.queries import Query
 from surecount.answers.view.sheets import INCOMPLETE, Row, cells_of, columns_of
+from surecount.answers.view.spans import local_date
 from surecount.errors import SurecountError
 from surecount.history.outputs.measures import KINDS, LOWER_BOUND, PARTIAL_MEASURES, REMAINDER, UNSETTLED
+from surecount.model.config.windows import rules_of
 from surecount.model.spec import MAX_DIGITS, Aggregate, Field
 
 _ROWS_AT_ONCE = 2_000
@@ -38,6 +40,7 @@ _TEXT = _Type(pa.string(), str)
 _DOUBLES = _Type(pa.list_(pa.float64()), lambda items: [*map(float, items)])
 _BY_MEMBER = {
     REMAINDER: _DOUBLES,
+    DATE: _Type(pa.date32(), date.fromisoformat),
     **dict.fromkeys(("start", "end", AS_OF), _TIME),
     **{kind.time_role: _TIME for kind in KINDS.values() if kind.time_role},
     **dict.fromkeys(("count", "late"), _COUNT),
@@ -74,7 +77,9 @@ def write(file: IO[bytes], query: Query, batches: Iterable[Batch]) -> Written:
     with pq.ParquetWriter(file, schema, compression="zstd") as writer:
         group: list[pa.RecordBatch] = []
         for batch in batches:
-            cells = {column: batch.cells(column) for column in columns.values()}
+            cells = {
+                column: _dates(query, batch) if column == DATE else batch.cells(column) for column in columns.values()
+            }
             group.append(pa.record_batch([*map(_array, columns, types, cells.values())], schema=schema))
             total += len(batch)
             marked += sum(map(any, zip(*(cells[mark] for mark in _MARKS), strict=True)))
@@ -85,6 +90,14 @@ def write(file: IO[bytes], query: Query, batches: Iterable[Batch]) -> Written:
             writer.write_table(pa.Table.from_batches(group))
     file.seek(0)
     return Written(total, marked)
+
+
+def _dates(query: Query, batch: Batch) -> list[str]:
+    """A window has the date of its own zone, and a group of windows that of the zone in which it was asked for."""
+    zone = query.aggregate.window.zone_name if query.span in (None, "window") else query.zone_name
+    rules, starts = rules_of(zone, [query.aggregate]), batch.cells("start")
+    dates = {start: local_date(start, zone, rules) for start in {*starts}}
+    return [*map(dates.__getitem__, starts)]
 
 
 def batches_of_statement(rows: Iterable[Row]) -> Iterator[Batch]:
@@ -113,7 +126,7 @@ class _StatementBatch:
 
 
 def _columns(query: Query) -> dict[str, str]:
-    """Those of CSV, with all marks and remainders, and without local times and rounded averages.
+    """Those of CSV, with the date, all marks and remainders, and without local times and rounded averages.
 
     Warehouses read a dot in a name as nesting, and ignore the case of letters.
     """
@@ -121,7 +134,8 @@ def _columns(query: Query) -> dict[str, str]:
     plain = columns_of(query)
     marks = [item for item in columns_of(query, [dict.fromkeys(_MARKS)]).items() if item[0] not in plain]
     remainders = [(column, column) for column in _remainders(query.aggregate)]
-    for head, column in (*plain.items(), *remainders, *marks):
+    dates = [(DATE, DATE)] if "start" in plain.values() else []
+    for head, column in (*plain.items(), *dates, *remainders, *marks):
         if column.partition(".")[0] in ("local_start", "local_end", *_RATIOS):
             continue
         name = {"start": "window_start", "end": "window_end"}.get(column, head.replace(".", "_"))
@@ -145,22 +159,22 @@ def _type_of(column: str, aggregate: Aggregate) -> _Type:
         return _BY_MEMBER[member]
     if member == "key":
         (key,) = (field for field in aggregate.key if field.name == name)
-        return _COUNT if key.type == "int" else _of_field(key)
+        return _of_field(key)
     kind = member.partition("_")[0]
     return _of_field(next(one.field for one in aggregate.measures if (one.kind, one.field.name) == (kind, name)))
 
 
 def _of_field(field: Field) -> _Type:
-    """Integers are decimals, too: their sums outgrow 64 bits."""
-    if field.type in ("int", "decimal"):
+    """An integer is no decimal: pandas would take it for an object, and Polars would divide it without a fraction."""
+    if field.type == "decimal":
         return _Type(pa.decimal128(MAX_DIGITS, field.scale), Decimal)
-    return {"float": _Type(pa.float64(), float), "bool": _FLAG}.get(field.type, _TEXT)
+    return {"int": _COUNT, "float": _Type(pa.float64(), float), "bool": _FLAG}.get(field.type, _TEXT)
 
 
 def _array(name: str, kind: _Type, cells: Sequence[Any]) -> pa.Array:
     try:
         return pa.array([None if cell is None else kind.convert(cell) for cell in cells], kind.arrow)
     except (pa.ArrowInvalid, OverflowError):
-        raise SurecountError(
-            f"a value of {name} does not fit Parquet's {kind.arrow}", "use --csv or --json, which have all digits"
-        ) from None
+        hint = "use --csv or --json, which have all digits"
+        hint += '; or give the field type = "decimal", and rebuild' if kind is _COUNT else ""
+        raise SurecountError(f"a value of {name} does not fit Parquet's {kind.arrow}", hint) from None

@@ -89,6 +89,7 @@ def test_flink_sql_follows_late_events_a_void_a_recount_a_rebuild_and_a_killed_v
                     row["count"],
                     *row["sum"].values(),
                     bool(row.get("open")),
+                    row["start"][:10],
                 )
                 for row in json.JSONDecoder().raw_decode(run_for(run, "query", "--open", "--json"))[0]["rows"]
             )

@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from itertools import count
 from typing import Any, NamedTuple
 
-from surecount.answers.view.entries import AS_OF, COUNT, END, LATE, OPEN, START, Entry
+from surecount.answers.view.entries import AS_OF, COUNT, DATE, END, LATE, OPEN, START, Entry
 from surecount.answers.view.records import Total, Window, shown_key
+from surecount.answers.view.spans import local_date
 from surecount.history.outputs.measures import KINDS, ROLES, Part
 from surecount.history.outputs.values import number, shown_text
-from surecount.model.spec import Field
+from surecount.model.config.windows import rules_of
+from surecount.model.spec import Aggregate, Field
 
 Row = Mapping[str, Any]
 """The cells of a row, by column."""
@@ -63,21 +65,26 @@ def value_of(members: Members, version: int) -> bytes:
 
 def own_names(entry: Entry) -> OwnNames:
     """A name that a field has taken gets a number, as a column's does."""
+    return OwnNames(*(_free(name, entry) for name in (OPEN, AS_OF, "incomplete", "version")))
+
+
+def _free(name: str, entry: Entry) -> str:
     taken = {column.lower() for column in (*entry.key, *entry.measure_columns.values())}
-    return OwnNames(*(_free(name, taken) for name in (OPEN, AS_OF, "incomplete", "version")))
-
-
-def _free(name: str, taken: Collection[str]) -> str:
     if name not in taken:
         return name
     return next(numbered for suffix in count(2) if (numbered := f"{name}_{suffix}") not in taken)
 
 
 class Layout:
-    """The records of an aggregate. ``cells`` are the columns that a value has after those of its key."""
+    """The records of an aggregate. ``cells`` are the columns that a value has after those of its key and date.
 
-    def __init__(self, entry: Entry) -> None:
+    ``zone`` is that of the date. It follows the rules that the pipeline's ``aggregates`` have for it.
+    """
+
+    def __init__(self, entry: Entry, aggregates: Iterable[Aggregate]) -> None:
         self._entry = entry
+        self.zone: str = entry.calendar["zone"] if entry.calendar else "UTC"
+        self._rules, self._date = rules_of(self.zone, aggregates), _free(DATE, entry)
         self.names = own_names(entry)
         self.cells: dict[str, Callable[[Any], Any]] = {COUNT: int, LATE: int}
         for part, column in entry.measure_columns.items():
@@ -109,7 +116,7 @@ class Layout:
 
     def members(self, row: Row, as_of: str | None, *, is_incomplete: bool) -> Members:
         """The record's value without a version. Only the row of an open window has a time ``as_of``."""
-        members = self._identity(row)
+        members = self._identity(row) | {self._date: local_date(row[START], self.zone, self._rules)}
         for column, convert in self.cells.items():
             members[column] = None if row[column] is None else convert(row[column])
         return members | dict(zip(self.names, Own(as_of is not None, as_of, is_incomplete, 0), strict=True))
@@ -119,6 +126,7 @@ class Layout:
         members = dict.fromkeys(self.cells) | {COUNT: 0, LATE: 0, self._entry.partial: False}
         # A key of an earlier generation may have a field with the name of one of these.
         identity = {name: value for name, value in json.loads(key).items() if name not in (*members, *self.names)}
+        identity[self._date] = local_date(identity[START], self.zone, self._rules)
         return identity | members | dict(zip(self.names, Own(False, None, is_incomplete, 0), strict=True))
 
     def _identity(self, row: Row) -> dict[str, Any]:

@@ -61,7 +61,7 @@ class TableRows:
         self.entry, self.incomplete_before, self.kept_since, self.is_disputed = choice
         name, topic = self.entry.shape.aggregate, pipeline.topics.corrections
         self._stored = StoredTotals(connection, tables, self.entry)
-        self.layout = Layout(self.entry)
+        self.layout = Layout(self.entry, pipeline.spec().aggregates)
         self.kept_ms = pipeline.spec().sets_kept_ms(name)
         self.mark = read_mark(connection, tables)
         positions = read_positions(connection, tables)
@@ -70,7 +70,7 @@ class TableRows:
         outputs = digest(topic, read[0].topic_id if read else None)[:8]
         self.origin = Origin(name, outputs, tuple(position.next_offset for position in read))
         self.lacks_corrections = any(gap.topic == topic and gap.ended_by for gap in read_missing(connection, tables))
-        self.identity = (tables_id, self.entry.name, self.incomplete_before, self.layout.names)
+        self.identity = (tables_id, self.entry.name, self.incomplete_before, self.layout.names, self.layout.zone)
 
     @classmethod
     def of(
@@ -117,19 +117,19 @@ class TableRows:
         """The numbers of a total, by column."""
         return dict(zip(self._stored.numbers, self._stored.cells(total, self.entry.parts), strict=True))
 
-    def changed_since(self, mark: str) -> Iterator[Change]:
+    def changed_since(self, mark: str, starts_from: str = _EVER) -> Iterator[Change]:
         """The present row of each key and window that has changed since a mark. An empty mark gives all."""
         entry, closed = self.entry, self._tables.windows(self.entry)
         if entry.running is None:
-            yield from (Change(row, None) for row in self._read(closed, mark))
+            yield from (Change(row, None) for row in self._read(closed, mark, starts_from))
             return
         running = self._tables.running(entry)
         # As in queries, a running total stands for its key until the result has come. A correction may precede that.
         has_result = closed.c[COUNT] > closed.c[LATE]
         same = self._same_key_and_window(closed, running)
-        for row in self._read(closed, mark, has_result | ~exists().where(*same).correlate(closed)):
+        for row in self._read(closed, mark, starts_from, has_result | ~exists().where(*same).correlate(closed)):
             yield Change(row, None)
-        for row in self._read(running, mark, ~exists().where(has_result, *same).correlate(running)):
+        for row in self._read(running, mark, starts_from, ~exists().where(has_result, *same).correlate(running)):
             yield Change(row, row[entry.running.as_of])
 
     def _same_key_and_window(self, closed: Table, running: Table) -> list[ColumnElement[bool]]:
@@ -139,12 +139,14 @@ class TableRows:
             same.append(left.is_not_distinct_from(right) if self.entry.identity else left == right)
         return same
 
-    def _read(self, table: Table, mark: str, *conditions: ColumnElement[bool]) -> Iterator[Row]:
+    def _read(self, table: Table, mark: str, starts_from: str, *conditions: ColumnElement[bool]) -> Iterator[Row]:
         statement: Select[Any] = changed_rows(table, mark or _EVER).where(*conditions)
         if self.kept_since:  # such rows may be there for a moment longer
             statement = statement.where(table.c[END] > self.kept_since)
+        if not mark:  # with a mark, the database would choose the index of starts, and read the unchanged rows
+            statement = statement.where(table.c[START] >= starts_from)
         with self._connection.execute(statement, execution_options={"yield_per": _ROWS_AT_ONCE}) as rows:
-            yield from rows.mappings()  # type: ignore[misc]
+            yield from (row for row in rows.mappings() if row[START] >= starts_from)  # type: ignore[misc]
 
 
 def digest(*parts: object) -> str:
