@@ -60,6 +60,7 @@ FORMATS = (
     Format("[tables of the view](../contracts/tables.md)", f"{_MEMBER} in `_view`", "answers.view.migrations"),
     Format("report of a view", f"{_MEMBER} in its commit's metadata", "answers.view.reports"),
     Format("position of `publish`", f"{_MEMBER} in its commit's metadata", "answers.view.publishing.position"),
+    Format("state and items of an outbox", f"{_MEMBER} in each reader's state", "answers.outbox.state"),
     Format("state of `audit --follow`", f"{_MEMBER} in its head", "audit.count.state"),
     Format("status of `audit --follow`", _MEMBER, "audit.count.state", "_STATUS_VERSION"),
     Format("ids and digests of `audit --follow`", f"{_MEMBER} in their heads", "audit.follow.shelf"),

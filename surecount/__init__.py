@@ -15,6 +15,7 @@ from surecount.settings import *  # noqa: F403  # generated: a type for each tab
 __version__ = "0.7.0"
 
 if TYPE_CHECKING:
+    from surecount.answers.outbox.items import OutboxItem as OutboxItem
     from surecount.answers.view.answers import Answer as Answer
     from surecount.answers.view.answers import AsOf as AsOf
     from surecount.audit.books.report import Books as Books
@@ -35,6 +36,7 @@ else:  # with this in sight, a type checker would accept any name
         "feed.send.send": ("Summary",),
         "audit.books.report": ("Report", "Books"),
         "answers.view.answers": ("Answer", "AsOf"),
+        "answers.outbox.items": ("OutboxItem",),
     }
 
     def __getattr__(name):

@@ -10,6 +10,7 @@ import logging
 import os
 import signal
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from contextlib import closing
 from dataclasses import dataclass, replace
 from datetime import datetime
 from decimal import Decimal
@@ -20,6 +21,7 @@ from typing import TYPE_CHECKING, Any, Literal
 from surecount.errors import SurecountError
 
 if TYPE_CHECKING:
+    from surecount.answers.outbox.items import OutboxItem
     from surecount.answers.view.answers import Answer
     from surecount.audit.books.report import Report
     from surecount.fates.rejects.open_items import Item, Selection
@@ -425,6 +427,24 @@ class Client:
             self._on_note(note)
         check_kept(asked, answer, in_python=True)
         return answer
+
+    def outbox(self, aggregate: str, *, reader: str, since: str | datetime | None = None) -> Iterator[OutboxItem]:
+        """Yield what has changed in an aggregate since a reader was last told, and then end. It needs a view.
+
+        An item is acknowledged when the loop asks for the next one, or reaches the end. That is stored twice a second.
+        After a crash, an exception or a ``break``, the next call begins with the unacknowledged items, with their ids.
+
+        ``since`` is the start of a new reader's first window. Default: after the last closed period, or else the
+        oldest open window. It raises SurecountError if another process of this reader takes over.
+        """
+        from surecount.answers.outbox.reader import Outbox
+        from surecount.answers.view import places
+        from surecount.operate.lifecycle.query_notes import as_counted
+
+        written, directory = places.located(self._opened, self._file), places.find(self._directory, self._file)
+        pipeline = as_counted(written, directory, self._flink)
+        with closing(Outbox(pipeline, aggregate, reader, self._on_note)) as outbox:
+            yield from outbox.follow(_optional_text(since))
 
     def recount(
         self,

@@ -34,7 +34,7 @@ def backup(
 ) -> None:
     """Back up savepoints, run ledger, topic settings and offsets.
 
-    The jobs stop for a moment. The journal and the statements of closed periods are part of a backup. Other records
+    The jobs stop for a moment. The journal, the statements and the outboxes are part of a backup. Other records
     are not: mirror the topics, or copy the brokers' disks.
     """
     loaded = opening.load(pipeline, directory, flink)
@@ -56,6 +56,8 @@ def backup(
     )
     if made.journal is not None:
         out.print(f"it has the journal up to entry {made.journal.entries}, with the statements of closed periods")
+    if made.outboxes is not None:
+        out.print(f"it has the outboxes of {plural(len(made.outboxes.states), 'readers')}, as they are now")
     for part, instead in backups.NOT_HELD.items():
         out.print(f"{part} are not part of a backup: {instead}", soft_wrap=True)
 

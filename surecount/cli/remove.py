@@ -24,7 +24,9 @@ def remove(
     pipeline: PipelineFile,
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Only print the plan.")] = False,
     yes: Annotated[bool, typer.Option("--yes", "-y", help="Do not ask for confirmation.")] = False,
-    is_all: Annotated[bool, typer.Option("--all", help="Also delete the journal and the statements.")] = False,
+    is_all: Annotated[
+        bool, typer.Option("--all", help="Also delete the journal, the statements and the outboxes.")
+    ] = False,
     as_json: AsJson = False,
     directory: Directory = DEFAULT_DIRECTORY,
     flink: FlinkUrl = None,

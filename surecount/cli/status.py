@@ -53,7 +53,7 @@ def status(
     topic, a watermark that stands still or is in the future, and a sudden rise of rejects, duplicates or late records.
     A view has a problem if none of its databases is current. A check that cannot look is a problem.
     So are outputs without a run ledger, markers or adjustments without a journal, and a broker that is not in sync.
-    Open rejects are shown, but are no problem.
+    So is a reader of an outbox that has fallen behind. Open rejects are shown, but are no problem.
     With --flink, JobManagers and jobs are checked, but no processes or views.
     """
     accept = accept or []

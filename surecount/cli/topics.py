@@ -8,11 +8,12 @@ from typing import Annotated
 import typer
 from rich.text import Text
 
+from surecount.answers.outbox import topic as outbox_plan
 from surecount.answers.view.publishing import topic_plan as publish_plan
 from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, print_json
 from surecount.cluster.kafka import topic_plan
 from surecount.cluster.kafka.settings import BROKERS_DEFAULT
-from surecount.cluster.kafka.topic_plan import SENT_FILES, Planned
+from surecount.cluster.kafka.topic_plan import OUTBOXES, SENT_FILES, Planned
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY
 from surecount.errors import SurecountError
 from surecount.feed.send import topic_plan as send_plan
@@ -41,7 +42,7 @@ def topics(
     Without --apply, nothing is changed, and no right to create topics is needed.
 
     With --apply, the exit code is 1 if a topic is still missing, or a change that you asked for was refused. The
-    topics that only send, recount, void and close need may stay missing.
+    topics that only send, outbox, recount, void and close need may stay missing.
 
     --alter-sources turns compaction off, unless a start has accepted it. The run ledger notes until when it was on.
     """
@@ -58,16 +59,16 @@ def topics(
         if alter_sources:  # topics may be made before there is a cluster
             planned = source_topics.alter(loaded, partitions, cluster_if_any(directory, flink), note)
             planned += journal_plan.apply(loaded, note) + send_plan.apply(loaded, note)
-            planned += publish_plan.apply(loaded, note)
+            planned += outbox_plan.apply(loaded, note) + publish_plan.apply(loaded, note)
         elif apply:
             planned = topic_plan.apply(loaded, partitions, note)
             planned += journal_plan.apply(loaded, note) + send_plan.apply(loaded, note)
-            planned += publish_plan.apply(loaded, note)
+            planned += outbox_plan.apply(loaded, note) + publish_plan.apply(loaded, note)
         else:
             planned = topic_plan.plan(loaded, partitions, note)
             answers = planned[-1].state != "unknown"
             planned += journal_plan.plan(loaded, ask=answers) + send_plan.plan(loaded, ask=answers)
-            planned += publish_plan.plan(loaded, ask=answers)
+            planned += outbox_plan.plan(loaded, ask=answers) + publish_plan.plan(loaded, ask=answers)
     if as_json:
         print_json([one.to_dict() for one in planned])
     else:
@@ -85,7 +86,7 @@ def _lines(planned: Sequence[Planned], command: str) -> Iterator[Text | str]:
     for one in planned:
         where = f"  {one.role}, at {one.kafka.bootstrap_servers}: "
         is_unused = one.is_ready and one.state != "ok"
-        needing = "send needs" if one.role == SENT_FILES else "recount, void and close need"
+        needing = {SENT_FILES: "send needs", OUTBOXES: "outbox needs"}.get(one.role, "recount, void and close need")
         state = (f"{one.state}; only {needing} it", "dim") if is_unused else None
         yield Text.assemble((one.topic.name, "bold"), where, state or (one.state, _STYLES[one.state]))
         yield from (f"  {line}" for line in _settings(one))

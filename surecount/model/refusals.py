@@ -152,6 +152,10 @@ JOURNAL_MOVED = _RECOVERY.add(
     "journal_moved", "there is a journal, and offsets differ", "restore the topics with their offsets",
     "a view may have adjusted windows wrong until a recount, and void origins name other records",
 )
+OUTBOX_BEHIND = _RECOVERY.add(
+    "outbox_behind", "Kafka lacks what the readers of outboxes were told", "restore their topic from a mirror",
+    "it is restored from the backup, and what the readers were told since then is told again, with new ids",
+)
 _RECOVERY.add("copy_differs", "the copy does not fit the backup", "restore the topics as they were at the backup")
 IDS_MOVED = _RECOVERY.add("ids_moved", "offsets differ, and serve as event ids", "restore the topic with its offsets")
 

@@ -135,6 +135,7 @@ FACTS = Facts(
     ledger=LedgerFacts(),
     file=FileFacts("shop.toml", RUN),
     views={"primary": STORE},
+    outboxes=(),
     checkpoints={"shop.aggregate": f"file:///c/{RUN.job_id}/chk-7"},
     sampled=Sampled(records=20),
     spools=(

@@ -9,7 +9,7 @@ from pathlib import Path
 import psycopg
 from sqlalchemy import Connection, inspect, select
 
-from surecount.answers.view import layout
+from surecount.answers.view import layout, outbox_tables
 from surecount.answers.view.bulk import execute, quoted
 from surecount.answers.view.database import Database
 from surecount.answers.view.places import is_absent
@@ -46,14 +46,17 @@ class ViewTables:
         """Drop them in one transaction. A schema or a SQLite file goes, too, if nothing else is in it."""
         database = Database(self.pipeline, self.store)
         with closing(database), database.connect() as connection, database.begin(connection):
-            for tables in self._own(database, connection):
+            own = self._own(database, connection)
+            # The index of the outboxes goes first, since only the view's tables tell whose it is.
+            if own and database.is_postgres:
+                outbox_tables.tables_of(self.pipeline, database)[0].metadata.drop_all(connection)
+            elif own:
+                _delete_files(database.url + outbox_tables.SQLITE_SUFFIX)
+            for tables in own:
                 _drop(database, connection, tables)
             is_empty = _is_empty_file(database, connection)
-        for suffix in _SQLITE_SUFFIXES if is_empty else ():
-            try:
-                Path(database.url.removeprefix("sqlite:///") + suffix).unlink(missing_ok=True)
-            except OSError as error:
-                raise SurecountError(f"{error.filename} cannot be deleted: {error.strerror}") from error
+        if is_empty:
+            _delete_files(database.url)
 
     def _own(self, database: Database, connection: Connection) -> list[Tables]:
         """A SQLite file has the same names for every pipeline, so only their row in ``_view`` tells whose they are."""
@@ -75,6 +78,14 @@ def _drop(database: Database, connection: Connection, tables: Tables) -> None:
     if (schema := tables.namespace.schema) and connection.exec_driver_sql(_MAY_CREATE_SCHEMAS).scalar_one():
         with suppress(*_NOT_ONLY_OURS), connection.begin_nested():
             execute(connection, f"DROP SCHEMA {quoted(schema)}")
+
+
+def _delete_files(url: str) -> None:
+    for suffix in _SQLITE_SUFFIXES:
+        try:
+            Path(url.removeprefix("sqlite:///") + suffix).unlink(missing_ok=True)
+        except OSError as error:
+            raise SurecountError(f"{error.filename} cannot be deleted: {error.strerror}") from error
 
 
 def _is_empty_file(database: Database, connection: Connection) -> bool:

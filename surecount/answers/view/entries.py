@@ -20,6 +20,8 @@ START, END, COUNT, LATE, LATE_BY, PARTIAL = "window_start", "window_end", "count
 ADJUSTMENT, REASON = "adjustment", "reason"
 OPEN, AS_OF = "open", "as_of"
 UPDATED_AT = "updated_at"
+DATE = "window_date"
+"""Only exports have it."""
 
 _MAX_NAME = 63
 _SYSTEM_COLUMNS = ("rowid", "ctid", "xmin", "xmax", "cmin", "cmax", "tableoid")

@@ -48,7 +48,7 @@ class Source:
         """The keys and windows that start in a time, each with ``late``."""
         if (entry := self._entry(aggregate)) is not None:
             for stored in self._stored(self._tables.windows(entry), begin, end):
-                total = _total(aggregate, entry, stored)
+                total = total_in(aggregate, entry, stored)
                 total.is_partial = stored[entry.partial]
                 yield _identity(aggregate, entry, stored) | total.members() | {LATE: stored[LATE]}
 
@@ -62,7 +62,7 @@ class Source:
             for (_, partition), (low, high) in ranges.items()
         )
         for stored in self._stored(table, begin, end, or_(false(), *within)):
-            row, total = _identity(aggregate, entry, stored), _total(aggregate, entry, stored)
+            row, total = _identity(aggregate, entry, stored), total_in(aggregate, entry, stored)
             if adjustment := stored[entry.adjustment[0]]:
                 about = {"id": adjustment, "reason": shown_text(stored[entry.adjustment[1]])}
                 row |= total.differences() | {LATE_BY: stored[LATE_BY], "adjustment": about}
@@ -119,8 +119,8 @@ def _identity(aggregate: Aggregate, entry: Entry, stored: RowMapping) -> dict[st
     }
 
 
-def _total(aggregate: Aggregate, entry: Entry, stored: RowMapping) -> Total:
-    """A measure that the row lacks is left out."""
+def total_in(aggregate: Aggregate, entry: Entry, stored: Mapping[Any, Any]) -> Total:
+    """The total of a row, with the types of the aggregate's fields. A measure that the row lacks is left out."""
     parts: dict[Part, Any] = {}
     for measure in aggregate.measures:
         kind, field = KINDS[measure.kind], measure.field

@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from surecount.engine.windowing import window_bounds
 from surecount.engine.windowing.zone_clock import clock_of
-from surecount.history.outputs.values import ms_of
+from surecount.history.outputs.values import format_ms, ms_of
 from surecount.history.periods.bounds import shown
 from surecount.model.config.windows import window_of
 from surecount.model.config.zones import Rules
@@ -66,6 +66,13 @@ def leaves_span(unit: str, span_start: str, window_end: str, zone: str = "UTC", 
     if unit == "window":
         return False
     return ms_of(window_end) > window_bounds.end(span_window(unit, zone, rules), ms_of(span_start))
+
+
+@lru_cache(maxsize=4096)
+def local_date(time: str, zone: str, rules: Rules = ()) -> str:
+    """The date of a time in a zone, such as ``2026-03-01``. It follows the ``rules`` that have cut the windows."""
+    ms = ms_of(time)
+    return format_ms(ms + window_bounds.offset_ms(span_window("day", zone, rules).zone, ms))[:10]
 
 
 def local_time(time: str, zone: str) -> str:

@@ -18,7 +18,7 @@ from surecount.model.config.topic_patterns import fixed_beginning
 
 Kind = Literal["topic", "group", "transactional-id", "cluster"]
 Operation = Literal["Read", "Write", "Create", "Delete", "Describe", "DescribeConfigs", "AlterConfigs"]
-Role = Literal["jobs", "producer", "operator", "reader", "explain", "remover"]
+Role = Literal["jobs", "producer", "operator", "reader", "explain", "outbox", "remover"]
 
 ROLES: dict[Role, str] = {
     "jobs": "the jobs on Flink",
@@ -26,6 +26,7 @@ ROLES: dict[Role, str] = {
     "operator": "submit, start, stop, upgrade, doctor, audit, watch, rejects, backup, recover, recount, void and close",
     "reader": "`surecount view`, and your own readers of results, corrections and rejects",
     "explain": "`surecount explain`, and a view that explains its numbers; it shows raw records",
+    "outbox": "`surecount outbox`, and programs that read an outbox, together with reader",
 }
 ALL_ROLES: dict[Role, str] = {**ROLES, "remover": "`surecount remove`, together with operator"}
 """Nobody needs Delete from day to day, so the last one is granted only if it is named."""
@@ -101,13 +102,15 @@ def resource(kind: Kind, name: str, *, prefixed: bool = False) -> str:
 def needed(pipeline: Pipeline, roles: Collection[Role] = tuple(ROLES), *, journal: bool = True) -> list[Needed]:
     """All rights that the ``roles`` need, merged into one entry per role and resource.
 
-    Without ``journal``, those are left out that matter only once a pipeline uses ``recount``, ``void`` or ``close``.
+    Without ``journal``, those are left out that matter only once a pipeline uses ``recount``, ``void``, ``close``
+    or an outbox.
     """
     by_role = {"jobs": _jobs, "producer": _producer, "operator": _operator, "reader": _reader, "explain": _explain}
     by_role["remover"] = _remover
+    by_role["outbox"] = lambda pipeline: iter(())  # noqa: ARG005  # it has only the rights of _of_outboxes
     found: dict[tuple[Role, str, Kind, str, bool], Needed] = {}
     chosen = [role for role in ALL_ROLES if role in roles]
-    more = [_of_pattern, _of_journal] if journal else [_of_pattern]
+    more = [_of_pattern, _of_journal, _of_outboxes] if journal else [_of_pattern]
     of_roles = (chain(by_role[role](pipeline), *(of(pipeline, role) for of in more)) for role in chosen)
     for one in chain.from_iterable(of_roles):
         right = one.right
@@ -218,6 +221,7 @@ def _remover(pipeline: Pipeline) -> Iterator[Needed]:
 def own_topics(pipeline: Pipeline) -> list[str]:
     """All topics that a generation's jobs, its view and its commands write, except the raw topics."""
     on_demand = [*pipeline.own_journal_topics.values(), pipeline.sent_files_topic]
+    on_demand += [pipeline.outbox_topic] if pipeline.may_have_outboxes else []
     raw = {topic for _, topics in raw_topics(pipeline) for topic in topics}
     return [
         topic for topic in (*_output_topics(pipeline), *pipeline.published.values(), *on_demand) if topic not in raw
@@ -226,7 +230,7 @@ def own_topics(pipeline: Pipeline) -> list[str]:
 
 def own_groups(pipeline: Pipeline) -> tuple[str, ...]:
     """How the consumer groups of a pipeline's jobs, commands and views begin, in all generations."""
-    return pipeline.group_id(""), f"{pipeline.name}.view.", pipeline.publishing_id
+    return pipeline.group_id(""), f"{pipeline.name}.view.", pipeline.publishing_id, pipeline.outbox_id
 
 
 def _of_journal(pipeline: Pipeline, role: Role) -> Iterator[Needed]:
@@ -259,6 +263,16 @@ def _of_journal(pipeline: Pipeline, role: Role) -> Iterator[Needed]:
         )
     if role == "reader":
         yield Needed(role, pipeline.kafka, Right("group", AUDIT_GROUP, ("Describe",)), "the journal is read in it")
+
+
+def _of_outboxes(pipeline: Pipeline, role: Role) -> Iterator[Needed]:
+    why = {"outbox": "has what its readers were told", "operator": "doctor and backup read it, recover writes it"}
+    if role not in why or not pipeline.may_have_outboxes:
+        return
+    of = partial(Needed, role, pipeline.kafka)
+    yield of(Right("topic", pipeline.outbox_topic, ("Create", "Write", "Read", "DescribeConfigs")), why[role])
+    yield of(Right("transactional-id", pipeline.outbox_id, ("Write",), prefixed=True), "outboxes commit with them")
+    yield of(Right("group", pipeline.outbox_id, ("Read",), prefixed=True), "outboxes commit with them")
 
 
 def _of_pattern(pipeline: Pipeline, role: Role) -> Iterator[Needed]:

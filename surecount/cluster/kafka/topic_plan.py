@@ -30,13 +30,16 @@ UNKNOWN = Cluster(0, frozenset(), {}, defaults=None)
 """A cluster that could not be read."""
 SENT_FILES = "sent-files"
 """The role of the topic in which ``surecount send`` notes its inputs."""
+OUTBOXES = "outboxes"
+"""The role of the topic with what the readers of outboxes were told."""
 PUBLISH = "publish"
 """The role of a topic to which the view writes totals."""
 
 
 @dataclass(frozen=True)
 class Planned:
-    """A topic of a pipeline. ``role`` is ``source``, ``relay``, ``sent-files``, ``publish``, or its setting.
+    """A topic of a pipeline. ``role`` is ``source``, ``relay``, ``sent-files``, ``outboxes``, ``publish``,
+    or its setting.
 
     If the topic exists, ``topic`` has the present values of the settings that matter, and ``faults`` what should
     change. Otherwise it has the settings to create it with. ``wanted_replicas`` is the number for a new topic.
@@ -51,8 +54,8 @@ class Planned:
 
     @property
     def is_on_demand(self) -> bool:
-        """Whether only ``recount``, ``void`` and ``close`` need the topic, or only ``send``. They create it."""
-        return self.role in (*JournalTopics._fields, SENT_FILES)
+        """Whether only some commands need the topic, such as ``close``, ``send`` or ``outbox``. They create it."""
+        return self.role in (*JournalTopics._fields, SENT_FILES, OUTBOXES)
 
     @property
     def is_ready(self) -> bool:

@@ -470,6 +470,23 @@ class Pipeline(Model):
         return f"{self.name}.sent-files"
 
     @property
+    def outbox_topic(self) -> str:
+        """The topic with what the readers of outboxes were told, in all generations."""
+        return f"{self.name}.outboxes"
+
+    @property
+    def may_have_outboxes(self) -> bool:
+        """False if the file uses the name of :attr:`outbox_topic` for other records."""
+        raw = [topic for pathway in self.pathways for topic in pathway.topics]
+        used = {*raw, *self.written, self.topics.replay, *self.journal_topics, *self.published.values()}
+        return self.outbox_topic not in used and not matches(self.source.topic_pattern, self.outbox_topic)
+
+    @property
+    def outbox_id(self) -> str:
+        """With the names of an aggregate and a reader after it: the transactional id and the group of an outbox."""
+        return f"{self.name}.outbox."
+
+    @property
     def copies(self) -> list[str]:
         """The topics between two jobs of the pipeline. Only its jobs write them, so their headers are trusted."""
         relayed = [self.relay_topic(p) for p in self.pathways if self.is_relayed(p)]

@@ -22,6 +22,7 @@ from surecount.operate.doctor.ask_rights import lacking, transactional_ids
 from surecount.operate.doctor.checks import BEFORE_START, CHECKS
 from surecount.operate.doctor.facts import NOT_ASKED, AskFile, Away, Broken, Facts, KafkaFacts, LedgerFacts, Unknown
 from surecount.operate.doctor.findings import Finding, Row, examine, is_blind, run_checks
+from surecount.operate.doctor.outbox_rules import ask_readers
 from surecount.operate.doctor.schema_rules import ask_misfits, ask_records, ask_registry
 from surecount.operate.doctor.storage_rules import ask_checkpoints
 
@@ -114,6 +115,7 @@ def gather(
         lacking=(own if isinstance(own, Away) else lacking(pipeline, hidden)) if costly else NOT_ASKED,
         lost=away or ask_flink.lost_commits(pipeline, flink),
         views=own if isinstance(own, Away) else ask_kafka.or_unknown(lambda: reports.read(pipeline)),
+        outboxes=own if isinstance(own, Away) else ask_kafka.or_unknown(lambda: ask_readers(pipeline)),
         spools=ask_kafka.or_unknown(lambda: tuple(positions(pipeline).values())) if costly else NOT_ASKED,
         checkpoints=away or ask_checkpoints(pipeline, flink) if costly else NOT_ASKED,
         registry=(problem := ask_registry(pipeline)),

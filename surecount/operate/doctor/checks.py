@@ -10,6 +10,7 @@ from surecount.operate.doctor import (
     journal_rules,
     kafka_rules,
     lost_state,
+    outbox_rules,
     reading_rules,
     schema_rules,
     spool_rules,
@@ -349,6 +350,13 @@ CHECKS: tuple[Check, ...] = (
         "retention ends",
         "see the log of `surecount view`; mend the database, and the view fills it from where it was",
         view_rules.views,
+    ),
+    Check(
+        "outboxes",
+        "whether each reader of an outbox acknowledges its batch within an hour, and takes a new one within 26 hours",
+        "usage that a billing system gets late is on a later invoice, and a quota alert comes too late",
+        outbox_rules.FIX,
+        outbox_rules.outboxes,
     ),
     Check(
         "run_ledger",

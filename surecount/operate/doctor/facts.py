@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
+from surecount.answers.outbox.state import ReaderState
 from surecount.answers.view.reports import Report
 from surecount.cluster.flink.run_ledger import Lost, Run
 from surecount.cluster.flink.transactions import Transaction
@@ -283,6 +284,7 @@ class Facts:
     - ``accepted``: the codes that this start accepts.
     - ``lacking``: missing rights, None if no client logs in.
     - ``views``: the reports on the databases of a view, by store.
+    - ``outboxes``: the readers of outboxes that are in use.
     - ``spools``: the last positions of spools that send to the pipeline.
     - ``checkpoints``: by the name of each running job, the path of its newest checkpoint, or why that is not found.
       None before its first one.
@@ -314,6 +316,7 @@ class Facts:
     ledger: LedgerFacts | Unknown = NOT_ASKED
     gaps: tuple[Gap, ...] = ()
     file: FileFacts | Unknown = NOT_ASKED
+    outboxes: tuple[ReaderState, ...] | Unknown = NOT_ASKED
 
     def accepts(self, code: str) -> bool:
         """Whether this start, or an earlier run of the pipeline, accepts the refusals with a code."""

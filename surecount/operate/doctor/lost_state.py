@@ -21,7 +21,7 @@ from surecount.history.log import KafkaLog
 from surecount.model import config
 from surecount.model.config import Kafka, Pipeline
 from surecount.model.config.generations import job_name
-from surecount.operate.doctor import ask_journal
+from surecount.operate.doctor import ask_journal, outbox_rules
 from surecount.operate.doctor.ask_kafka import or_unknown
 from surecount.operate.doctor.facts import Facts, Hidden, LedgerFacts, Unknown, require
 from surecount.operate.doctor.findings import Finding, unchecked
@@ -113,6 +113,8 @@ def _of_pipeline(name: str, generation: int, flink: Flink, kafka: Kafka | None) 
         yield finding
     if (lost := lost_books.lost_journal(pipeline, journal)) and not _has_other_journal(pipeline):
         yield Finding("fail", lost, lost_books.JOURNAL_FIX)
+    if generation == journal.current and not journal.is_hidden:
+        yield from outbox_rules.fallen_behind(pipeline)
 
 
 def _with_default_names(name: str, generation: int) -> Pipeline:

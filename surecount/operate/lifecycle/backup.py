@@ -7,6 +7,7 @@ A backup is a folder with:
 - ``pipeline/``: the pipeline file and the user's code beside it.
 - ``savepoints/``: the savepoints of the jobs, and the run ledger.
 - ``journal/``: the journal and the statements of closed periods, if there are any.
+- ``outboxes/``: what the readers of outboxes were told, if there are any.
 """
 
 from __future__ import annotations
@@ -23,6 +24,7 @@ from pydantic import TypeAdapter
 from surecount import __version__
 from surecount._util.clock import now_ms
 from surecount._util.versions import version_of
+from surecount.answers.outbox.topic import OutboxTopic
 from surecount.cluster.flink.code import kept_files
 from surecount.cluster.flink.rest import Flink, FlinkJob
 from surecount.cluster.flink.run_ledger import LEDGER, run_of
@@ -40,14 +42,15 @@ from surecount.history.journal.generations import check_current
 from surecount.history.journal.log import Journal
 from surecount.history.journal.reading import read_decided
 from surecount.model.config import Job, Pipeline
-from surecount.operate.lifecycle import backup_journal
+from surecount.operate.lifecycle import backup_journal, backup_outboxes
 from surecount.operate.lifecycle.backup_journal import JournalBackup
+from surecount.operate.lifecycle.backup_outboxes import OutboxBackup
 from surecount.operate.lifecycle.life import Life, OnNote, log_note
 from surecount.operate.lifecycle.offset_translation import Fingerprint, take_fingerprints
 from surecount.operate.lifecycle.upgrade import Upgrade
 
-VERSION = 2
-"""Version 1 lacks ``journal``."""
+VERSION = 3
+"""Version 1 lacks ``journal``. Version 2 lacks ``outboxes``, and is still written for a pipeline without them."""
 CONTENTS = "backup.json"
 PIPELINE, SAVEPOINTS = "pipeline", "savepoints"
 
@@ -90,6 +93,7 @@ class Backup:
     sendings: tuple[SendPosition, ...] = ()
     version: int = VERSION
     journal: JournalBackup | None = None
+    outboxes: OutboxBackup | None = None
 
 
 _CONTENT = TypeAdapter(Backup)
@@ -155,6 +159,7 @@ class BackupRun:
         with noted("no job was stopped"):
             self._check_target()
             self._check_journal()
+            OutboxTopic(self.pipeline).exists()  # raises if this user may not see it
         life = Life(self.pipeline, self.file, self.flink, self.environment, self.on_step)
         running = life.running(self.pipeline.jobs)
         savepoints = self._savepoints_of_stopped(life, running)
@@ -258,9 +263,9 @@ class BackupRun:
             )
 
     def _is_foreign(self, group: str) -> bool:
-        """Whether a group belongs neither to a job, nor to ``send`` or a spool, nor to another pipeline."""
+        """Whether a group belongs neither to a job, nor to ``send``, a spool or an outbox, nor to another pipeline."""
         if not group.startswith("surecount."):
-            return True
+            return not group.startswith(self.pipeline.outbox_id)
         jobs = [job.group_id for job in self.pipeline.jobs]
         positions = (self.pipeline.group_id("send."), self.pipeline.group_id("spool."))
         return group.startswith(self.pipeline.group_id("")) and not group.startswith(positions) and group not in jobs
@@ -332,6 +337,7 @@ class BackupRun:
             )
         files = self._pipeline_files()
         cluster = topics.describe(Admin(pipeline.kafka), self._existing_topics(), only_own=True)
+        outboxes = backup_outboxes.keep(pipeline, self.target)
         backup = Backup(
             name=pipeline.name,
             files=tuple(files),
@@ -345,6 +351,8 @@ class BackupRun:
             },
             sendings=tuple(sendings),
             journal=backup_journal.keep(pipeline, journal, self.target),
+            outboxes=outboxes,
+            version=VERSION if outboxes else 2,
         )
         self.on_step("copying savepoints")
         for job, path in savepoints.items():
@@ -376,4 +384,5 @@ def to_dict(backup: Backup, folder: Folder) -> dict[str, Any]:
         "groups": sorted([*backup.groups, *{sending.group for sending in backup.sendings}]),
         "jobs": {job: asdict(one) for job, one in backup.jobs.items()},
         "journal_entries": backup.journal.entries if backup.journal else 0,
+        "outbox_readers": len(backup.outboxes.states) if backup.outboxes else 0,
     }

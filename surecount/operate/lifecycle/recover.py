@@ -24,7 +24,7 @@ from surecount.history.journal import topics as journal_topics
 from surecount.history.journal.reading import read_decided
 from surecount.model.config import Job, Pipeline
 from surecount.model.refusals import JOURNAL_MOVED, Refusal, check_codes, refuse
-from surecount.operate.lifecycle import backup_journal, control, recover_journal
+from surecount.operate.lifecycle import backup_journal, backup_outboxes, control, recover_journal
 from surecount.operate.lifecycle.backup import SAVEPOINTS, Backup, JobBackup, folder_of
 from surecount.operate.lifecycle.life import OnNote, log_note
 from surecount.operate.lifecycle.offset_translation import translate
@@ -117,6 +117,7 @@ class Recovery:
             outputs[one] = replace(now, after=max(0, now.after - adjustments))
         writes = {**found.writes, "aggregate": {**found.writes["aggregate"], **outputs}}
         made = plan(pipeline, self.backup, there, replace(found, writes=writes))
+        made.refusals += backup_outboxes.refusals(pipeline, self.backup.outboxes)
         if isinstance(journal := recover_journal.present(pipeline, kept), Refusal):
             made.refusals.append(journal)
             return made
@@ -201,6 +202,7 @@ class Recovery:
             if self.backup.journal is not None:
                 journal = backup_journal.load(self.folder, self.backup.journal)
                 backup_journal.restore(self.pipeline, self.folder, journal, read_decided(self.pipeline))
+            backup_outboxes.restore(self.pipeline, self.folder, self.backup.outboxes)
             self.on_step(Step.GROUPS.of(name))
             for group, offsets in made.groups.items():
                 consumer_groups.commit(self.pipeline.kafka, group, offsets)

@@ -61,6 +61,14 @@ class InKafka:
         return journal is None or bool(journal.entries or journal.ended)
 
     @cached_property
+    def has_readers(self) -> bool:
+        """Whether an outbox has been used. `topics --apply` creates the topic for every pipeline."""
+        pipeline = self.traces.pipeline
+        if pipeline.outbox_topic not in self._candidates:
+            return False
+        return any(end for _, end in topics.offsets(pipeline.kafka, [pipeline.outbox_topic]).values())
+
+    @cached_property
     def topics(self) -> list[str]:
         """Those to delete. The journal is last, since it shows whose the other two of its kind are."""
         doomed = self._candidates - {item.name for item in self.kept_topics}
@@ -119,6 +127,8 @@ class InKafka:
         """What nothing can make again, and so stays without ``--all``. What billing was told belongs here."""
         pipeline = self.traces.pipeline
         lasting = {pipeline.sent_files_topic: "which files `surecount send` has sent"}
+        if self.has_readers:
+            lasting[pipeline.outbox_topic] = "what the readers of outboxes were told"
         if self.has_books:
             lasting[pipeline.journal_topics.journal] = "the journal"
             lasting[pipeline.journal_topics.periods] = "the statements"
@@ -134,7 +144,7 @@ class InKafka:
     def _default_names(self) -> set[str]:
         """The names that the pipeline takes by itself. Another name that begins like them may be anybody's."""
         pipeline = self.traces.pipeline
-        names = {pipeline.sent_files_topic}
+        names = {pipeline.sent_files_topic, pipeline.outbox_topic}
         for version in self.traces.in_all_generations():
             names.update(default_topic(pipeline.name, version.generation, kind) for kind in Topics.model_fields)
             names.update(map(version.relay_topic, version.pathways))

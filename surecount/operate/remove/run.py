@@ -156,6 +156,8 @@ def _warnings(traces: Traces, in_kafka: InKafka) -> Iterator[str]:
             yield "a new pipeline on these raw topics will know no void and no dismissal, and may count those records"
         if any(isinstance(entry, Replay) for entry in journal.entries):
             yield "replayed rejects are in the raw topics twice, and a new pipeline that accepts them will count both"
+    if in_kafka.has_readers and pipeline.outbox_topic in in_kafka.topics:
+        yield "what the readers of outboxes were told will be lost, and a new reader may be told the same usage again"
     if pipeline.sent_files_topic in in_kafka.topics:
         yield "`surecount send` will no longer know which files the raw topics have, and will send them again"
 

@@ -15,7 +15,8 @@ def test_without_kafka_the_topics_follow_from_the_file(shop: Path, monkeypatch: 
     monkeypatch.setattr("surecount.cluster.kafka.clients.TIMEOUT_S", 0.05)
     listed = json.loads(invoke("topics", shop, "--json", "--partitions", "6"))
     assert [(topic["name"], topic["partitions"]) for topic in listed if topic["on_demand"]] == [
-        (f"shop.{role}", 1) for role in ("journal", "periods", "recounts", "sent-files")
+        *((f"shop.{role}", 1) for role in ("journal", "periods", "recounts", "sent-files")),
+        ("shop.outboxes", 2),
     ]
     listed = [topic for topic in listed if not topic["on_demand"]]
     assert [topic["name"] for topic in listed] == ["in", "shop.results", "shop.corrections", "shop.rejects"]
