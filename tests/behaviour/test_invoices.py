@@ -214,6 +214,8 @@ def test_without_one_kind_of_evidence_an_invoice_is_wrong(evidence):
     "histories",
     [
         *(f"run {planted.FINDERS[evidence]}" for evidence in ("input", "exact", "whole")),
+        "run inline:1 void+filter.one_of results_start.cut+view.deleted+rehearsal",
+        pytest.param("outbox 1-24 --processes 0", marks=[pytest.mark.release, pytest.mark.timeout(3_600)]),
         pytest.param("release --processes 0", marks=[pytest.mark.release, pytest.mark.timeout(3_600)]),
         pytest.param("pairs --processes 0", marks=[pytest.mark.soak, pytest.mark.timeout(0)]),
         pytest.param("team 1-300 --processes 0", marks=[pytest.mark.soak, pytest.mark.timeout(0)]),

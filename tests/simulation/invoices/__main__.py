@@ -33,7 +33,7 @@ def _seeds(text: str) -> range:
 
 def _mode(text: str) -> str:
     modes = (*MODES, *DEPLOYED, *TEAMS)
-    if text not in modes and not is_drifting(text):
+    if text.partition(":")[0] not in modes and not is_drifting(text):
         raise argparse.ArgumentTypeError(f"choose from {', '.join(modes)}, or give one such as drift.priced.week")
     return text
 
@@ -56,6 +56,8 @@ def _parser() -> argparse.ArgumentParser:
         command.add_argument("--mode", choices=(*MODES, *DEPLOYED), default="inline")
         command.add_argument("--seed", type=int, default=1, help="draws the order and the actions of pairs")
     command = commands.add_parser("seeds", parents=[shared], help="three months with several actions")
+    command.add_argument("seeds", type=_seeds, metavar="SEEDS", help="such as 7 or 1-300")
+    command = commands.add_parser("outbox", parents=[shared], help="two months with a reader that is killed")
     command.add_argument("seeds", type=_seeds, metavar="SEEDS", help="such as 7 or 1-300")
     command = commands.add_parser("team", parents=[shared], help="the small team, which reads only exit codes")
     text = "seeds such as 1-300, or one behaviour such as late.hours; default: each behaviour alone"
@@ -85,6 +87,8 @@ def _groups(options: argparse.Namespace) -> list[list[History]]:
         histories = plans.singles(options.mode)
     elif options.command == "seeds":
         histories = sorted(map(plans.seeded, options.seeds))
+    elif options.command == "outbox":
+        histories = sorted(map(plans.with_reader, options.seeds))
     elif options.command == "team":
         histories = _of_team(options.which)
     elif options.command == "drift":

@@ -8,8 +8,20 @@ from functools import partial
 from tests.simulation.invoices.changes import CHANGES, HIDE_THE_TRUTH
 from tests.simulation.invoices.life import Life
 from tests.simulation.invoices.losses import BREAK_THE_TRUTH, LOSSES
+from tests.simulation.invoices.outbox import EXCUSES
 
 NOTHING = "none"
+_TAKE_NOTHING_OUT = (
+    "void",
+    "rehearsal",
+    "view",
+    "results_start",
+    "corrections_start",
+    "state",
+    "ledger",
+    "storage",
+    "kafka",
+)
 Action = Callable[[Life], object]
 
 
@@ -45,4 +57,9 @@ def act(life: Life, moment: str) -> None:
         life.owner.story.append(f"> {name}")
         if kind_of(name) in (*BREAK_THE_TRUTH, *HIDE_THE_TRUTH):
             life.owner.is_truth_whole = False
+        if life.reader:
+            life.reader.is_excused |= name.startswith(EXCUSES)
+            life.reader.may_take_out |= kind_of(name) not in _TAKE_NOTHING_OUT
         ACTIONS[name](life)
+        if life.reader:
+            life.reader.come()

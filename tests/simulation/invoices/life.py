@@ -15,6 +15,7 @@ from tests.simulation.invoices.changes import Edits
 from tests.simulation.invoices.deploying import DeployingOwner
 from tests.simulation.invoices.losses import Loss, Stores
 from tests.simulation.invoices.model import Record, readings
+from tests.simulation.invoices.outbox import OutboxReader
 from tests.simulation.invoices.owner import Owner
 from tests.simulation.invoices.producer import RETENTION, Producer
 from tests.simulation.invoices.rules import MORE, RAW, first_rules
@@ -31,6 +32,7 @@ class Life:
 
     def __init__(self, world: World, cluster: Cluster, installs: ExitStack, mode: str) -> None:
         self._world, self._cluster, self._installs = world, cluster, installs
+        mode, _, reader_seed = mode.partition(":")
         mode, _, upgrade_mode = mode.partition("@")
         partitions = 2 if mode == "ingest" else 1
         for topic in (RAW, MORE):
@@ -39,6 +41,8 @@ class Life:
         self._records = self._producer.records
         owner = partial(DeployingOwner, upgrade_mode) if upgrade_mode else Owner
         self.owner = owner(world, cluster, first_rules(mode), Billing(self._records))
+        # Only some histories have one, since its many views would remember what the others are to have lost.
+        self.reader = OutboxReader(world, cluster, self.owner, int(reader_seed)) if reader_seed else None
         self.month, self.has_ended = 1, False
         self._has_voids = mode != "no_voids"
 
@@ -46,6 +50,8 @@ class Life:
         """Bill January, and live until February's first moment for actions."""
         owner, event = self.owner, self._producer.event
         owner.achieve("submit", FILE)
+        if self.reader:
+            self.reader.begin()
         self._travel(_noon(1, 9))
         self._send_usage(_noon(1, 2))
         if self._has_voids:
@@ -99,6 +105,8 @@ class Life:
         self._send_late()
         self._travel(_noon(self.month + 1, 3))
         self.owner.bill(self.month)
+        if self.reader:
+            self.reader.check()
         self.month, self.has_ended = self.month + 1, False
 
     def _travel(self, ms: int) -> None:
@@ -129,6 +137,8 @@ class Life:
         if jobs and len(jobs) == len(jobs[0].graph.pipeline.jobs) and all(job.is_settled for job in jobs):
             for record in self._records:
                 record.was_read |= not record.is_unseen and record.topic in jobs[0].graph.pipeline.source.topics
+        if self.reader:
+            self.reader.come()
 
     def _void_shared_id(self) -> None:
         """Two customers have used one id. As `close` advises, it is voided, and both are sent with new ids."""
@@ -152,6 +162,8 @@ class Life:
 
     def _void(self, record: Record, *, by_origin: bool = False) -> None:
         rules = self.owner.rules
+        if self.reader:
+            self.reader.has_voided = True
         has_plain_id = rules.source.get("event_id") == "id"
         named = (
             ("--id", record.document["id"]) if has_plain_id and not by_origin else ("--origin", self._origin(record))

@@ -94,6 +94,7 @@ class Stores:
     def move_kafka(self, lost_share: float) -> None:
         """Only a mirror of the truth and the view are left. The mirror may lack the first raw records."""
         names = [RAW, MORE, *filter(None, map(self._topic, ("replay", "journal", "periods")))]
+        names.append("shop.outboxes")
         if lost_share and RAW in self._broker.topics:
             self.cut_start(RAW, lost_share)
         losses.mirror(self._world, self._cluster, config.Kafka(bootstrap_servers="simulation"), names)

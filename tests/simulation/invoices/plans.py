@@ -9,6 +9,7 @@ from tests.simulation.invoices.actions import ACTIONS, KINDS, NOTHING, kind_of
 from tests.simulation.invoices.changes import CHANGES
 from tests.simulation.invoices.drift.files import is_drifting
 from tests.simulation.invoices.losses import BREAK_THE_TRUTH
+from tests.simulation.invoices.outbox import EXCUSES
 from tests.simulation.invoices.planted import FINDERS
 from tests.simulation.invoices.rules import DEPLOYED, MODES
 from tests.simulation.invoices.running import History
@@ -19,6 +20,7 @@ from tests.simulation.invoices.team.life import MOMENTS
 _SHARING = 10
 """So many pairs share their first action, and run one after the other."""
 _MONTHS = 3
+_OF_READERS = ("void", "late", "rehearsal", "view", "results_start", "corrections_start")
 _DEPLOYED_MOMENTS = ("none rehearsal", "none state.older", "none storage.deleted", "calendar.east none")
 _FURTHER = (
     *(f"{mode} none {action}" for mode in MODES for action in (NOTHING, "rehearsal", "kafka.moved")),
@@ -98,6 +100,19 @@ def seeded(seed: int) -> History:
         return "+".join(chance.choice(KINDS[kind]) for kind in drawn) or NOTHING
 
     return History([*MODES][seed % len(MODES)], tuple(moment() for _ in range(2 * _MONTHS)))
+
+
+def with_reader(seed: int) -> History:
+    """Two months with a reader of the outbox. In three of four histories, it has to follow through all actions."""
+    chance = Random(seed)
+    names = [name for name in ACTIONS if seed % 4 == 0 or not name.startswith(EXCUSES)]
+    usual = [name for name in names if kind_of(name) in _OF_READERS]
+
+    def moment() -> str:
+        drawn = (chance.choice(chance.choice((names, usual, usual))) for _ in range(chance.choice((0, 1, 1, 2))))
+        return "+".join(drawn) or NOTHING
+
+    return History(f"{[*MODES][seed % 3]}:{seed}", tuple(moment() for _ in range(4)))
 
 
 def shorter(history: History) -> Iterator[History]:
