@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
 
-from benchmarks.breadth import commands, functions, life, routes, spool
+from benchmarks.breadth import commands, functions, life, outbox, routes, spool
 from benchmarks.breadth.costs import Cost
 from benchmarks.breadth.workload import Workload
 
@@ -37,6 +37,7 @@ class Case:
     - ``max_record_ms``: the goal for each record of a test case.
     - ``streams``: whether its memory should be independent of the size.
     - ``is_tenth``: whether it runs at a tenth of both sizes.
+    - ``from_tenth``: whether only its smaller size is a tenth, so that the larger one is a hundred times that.
     """
 
     program: Program
@@ -47,6 +48,7 @@ class Case:
     max_growth: float = MAX_GROWTH
     streams: bool = False
     is_tenth: bool = False
+    from_tenth: bool = False
 
 
 def _case(
@@ -57,6 +59,10 @@ def _case(
 
 def _tenth(title: str, run: Callable[[Workload], Cost]) -> Case:
     return Case(Program(title, run), is_tenth=True)
+
+
+def _of_outbox(title: str, run: Callable[[Workload], Cost]) -> Case:
+    return Case(Program(title, run), max_growth=_CONSTANT, from_tenth=True)
 
 
 _AUDIT = Program("`audit --fresh`", commands.audit)
@@ -81,6 +87,7 @@ GOALS = {
     "query-period": Case(_TOP_OF_PERIOD, _TOP, 2),
     "query-csv": Case(Program("`query --csv`", commands.query_csv), _PLAIN_CSV, 2, streams=True),
     "http-pages": Case(Program(f"`/v1/AGGREGATE`, {routes.PAGES} pages", routes.pages), max_growth=_CONSTANT),
+    "outbox-take": _of_outbox(f"`outbox take`, {outbox.CHANGED:,} changed rows", outbox.take),
     "test": Case(Program("`test`", commands.test), max_record_ms=0.1, is_tenth=True),
     "testing-run": Case(Program("`testing.run`", functions.testing_run), max_record_ms=0.1, is_tenth=True),
 }
@@ -116,6 +123,9 @@ CASES = {
     "query-json": Case(_QUERY_JSON, _PLAIN_CSV, streams=True),
     "query-parquet": _case("`query --parquet`", commands.query_parquet, _PLAIN_CSV, streams=True),
     "client-query": _case("`Client.query`", functions.query, _QUERY_JSON),
+    "outbox-ack": _of_outbox("`outbox ack`", outbox.ack),
+    "outbox-list": _of_outbox("`outbox list`", outbox.list_readers),
+    "client-outbox": _of_outbox(f"`Client.outbox`, {outbox.CHANGED:,} changed rows", outbox.loop),
     "close": _case("`close --fresh`", commands.close, _AUDIT_OF_ROWS),
     "journal": _case("`journal`", commands.journal),
     "periods-list": _case("`periods list`", commands.list_periods),

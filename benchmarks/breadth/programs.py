@@ -11,6 +11,7 @@ import os
 import sqlite3
 import sys
 import time
+from collections.abc import Iterator
 from importlib import import_module
 from pathlib import Path
 from typing import Any
@@ -90,6 +91,8 @@ def client(pipeline: str, directory: str, method: str, keywords_json: str) -> No
     from surecount import Client
 
     returned = getattr(Client(pipeline, directory=directory), method)(**json.loads(keywords_json))
+    if isinstance(returned, Iterator):
+        returned = [*returned]
     printed = {"cpu_s": sum(os.times()[:4]), "returned": returned}
     sys.stdout.buffer.write(orjson.dumps(printed, default=_as_json, option=orjson.OPT_PASSTHROUGH_DATACLASS))
 

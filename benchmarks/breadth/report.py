@@ -68,5 +68,5 @@ def cells(case: Case, size: int, own: Sizes, of_baseline: Sizes | None) -> list[
     verdicts = [f"{goal}: {'met' if is_met else '**missed**'}" for goal, is_met in goals.items()]
     figures = [text for cost in (small, large) for text in (f"{cost.cpu_s:.2f}", f"{cost.peak_mb:,.0f}")]
     growths = f"{growth:.1f}; MB {memory_growth:.1f}"
-    title = case.program.title + (" (a tenth)" if case.is_tenth else "")
+    title = case.program.title + (" (a tenth)" if case.is_tenth else " (from a tenth)" if case.from_tenth else "")
     return [title, *figures, growths, beside, ratio, without_start, "; ".join(verdicts)]

@@ -50,9 +50,10 @@ def run(session: Session, only: Sequence[str], size: int, rounds: int, seed: int
                 continue
             err.print(f"after {time.monotonic() - began:.0f} s: {name}")
             events = size // 10 if case.is_tenth else size
+            smaller = events // 10 if case.from_tenth else events
             try:
                 sizes = _measure(
-                    case, workload(events), workload(10 * events), rounds if name in GOALS else 1, measured
+                    case, workload(smaller), workload(10 * events), rounds if name in GOALS else 1, measured
                 )
             except Exception as error:  # noqa: BLE001  # an answer of another form must not end a long run
                 err.print(f"{name}: {type(error).__name__}: {error}", soft_wrap=True, markup=False)
