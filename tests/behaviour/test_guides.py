@@ -29,7 +29,7 @@ class Reader:
     """Saves files and types commands, in a simulated world."""
 
     def __init__(self, world, cluster):
-        self.world, self.cluster = world, cluster
+        self.world, self.cluster, self.last_word = world, cluster, ""
 
     def save(self, name, text):
         file = self.world.folder / name
@@ -39,11 +39,14 @@ class Reader:
 
     def type(self, command):
         _, *arguments = shlex.split(command)
-        if arguments[0] == "query":  # in place of the reader's `serve`
-            assert commands.run(self.world, self.cluster, "view", arguments[1], "--once").code == 0
+        if arguments[0] == "query" or arguments[1:2] == ["take"]:  # in place of the reader's `serve`
+            file = next(word for word in arguments if word.endswith(".toml"))
+            assert commands.run(self.world, self.cluster, "view", file, "--once").code == 0
+        arguments = [self.last_word if word == "BATCH" else word for word in arguments]
         done = commands.run(self.world, self.cluster, *arguments, prepare=as_in_a_terminal)
         assert self.cluster.settle()
         printed = done.out.replace(self.cluster.bootstrap_servers, "localhost:9092")
+        self.last_word = printed.rstrip().rpartition(" ")[2]  # `outbox take` ends with its batch
         return Done(command, done.code, printed)
 
     def follow(self, page):
