@@ -22,7 +22,7 @@ from importlib import import_module, invalidate_caches
 from itertools import count
 from multiprocessing.connection import Connection, Pipe
 from pathlib import Path
-from types import ModuleType, NoneType
+from types import MappingProxyType, ModuleType, NoneType
 from typing import Any
 
 import pyarrow as pa
@@ -144,8 +144,10 @@ class _MappingThere(Mapping[Any, Any]):
         return bool(_OTHER.ask("read", self._handle, "__contains__", key))
 
     def get(self, key: object, default: Any = None) -> Any:
-        is_there, value = _OTHER.ask("read", self._handle, "get", key)
-        return value if is_there else default
+        try:
+            return _OTHER.ask("read", self._handle, "get", key)
+        except KeyError:
+            return default
 
     def __iter__(self) -> Iterator[Any]:
         yield from _OTHER.ask("read", self._handle, "keys", None)
@@ -182,7 +184,7 @@ class _Server:
         replies = []
         for value in values:
             reply = _reply(self.call, folder, path, search_path, value)
-            replies.append(_dumps(reply, self.mappings))  # at once, as a decoder may reuse its dict
+            replies.append(self.written(reply))  # at once, as a decoder may reuse its dict
             if reply[1] is not None and reply[1][0] == _KEPT_ERRORS.index(Retry):
                 break  # the others would meet the same outage
         return replies
@@ -192,9 +194,19 @@ class _Server:
             raise Retry("the code of an earlier run has ended its process")
         mapping = self.mappings[handle]
         if method == "get":
-            value = mapping.get(key, self)
-            return (False, None) if value is self else (True, value)
+            if (value := mapping.get(key, self)) is self:
+                raise KeyError(key)
+            return value
         return [*mapping] if method == "keys" else getattr(mapping, method)(key)
+
+    def written(self, reply: _Reply) -> bytes:
+        """The bytes of a reply. No record may end this process, or it would stop each audit."""
+        try:
+            return _dumps(reply, self.mappings)
+        except RecursionError as error:
+            if isinstance(reply[0], dict):  # it stays here, as the readers may need no field that is so deep
+                return _dumps((MappingProxyType(reply[0]), None), self.mappings)
+            return _dumps((None, (None, type(error).__name__, str(error))), {})
 
     def _function(self, folder: str, path: str, search_path: str) -> Any:
         if folder != self._folder:
@@ -304,7 +316,7 @@ def _serve(connection: Connection) -> None:
         method, arguments, unused = _loads(request)
         for handle in unused:
             server.mappings.pop(handle, None)
-        connection.send_bytes(_dumps(_reply(getattr(server, method), *arguments), server.mappings))
+        connection.send_bytes(server.written(_reply(getattr(server, method), *arguments)))
 
 
 def _reply(function: Callable[..., object], *arguments: object) -> _Reply:

@@ -84,6 +84,19 @@ def test_values_of_the_users_classes_read_as_they_would_here(tmp_path):
     assert type(raised.value).__name__ == "ZeroDivisionError"
 
 
+DEEP = """
+def function(_):
+    junk = []
+    for _ in range(200_000):
+        junk = [junk]
+    return {"data": {"tokens": 7, "junk": junk}}
+"""
+
+
+def test_a_field_that_is_too_deep_to_cross_does_not_hide_the_others(tmp_path):
+    assert archived(tmp_path, DEEP)(b"").get("data").get("tokens") == 7
+
+
 def test_arrow_crosses_in_both_directions(tmp_path):
     function = archived(tmp_path, "import surecount\n@surecount.batchwise\ndef function(values): return values")
     table = pa.table({"price": pa.array([Decimal("1.5"), None, Decimal("2.5")], pa.decimal256(38, 1))})
