@@ -18,6 +18,7 @@ from surecount.audit.tasks import kinds as tasks
 from surecount.audit.tasks.work import Work
 from surecount.cluster.kafka import topics
 from surecount.cluster.kafka.reader import TopicReader
+from surecount.fates.records.events import Event
 from surecount.history.log import KafkaLog
 from surecount.history.outputs.totals import Total
 from surecount.history.stores import SUBTOTALS, Folder
@@ -350,9 +351,12 @@ def test_the_proof_of_a_void_takes_the_other_days_merged(meter, monkeypatch, is_
 
 def without_other_values(change):
     def wrong(void, others, written):
-        right = change(void, others, written)
-        if others:
-            right.total.parts.update(Total.of_events([others[0]] * len(others)).parts)
+        parts = [*(others or ())]
+        right = change(void, None if others is None else parts, written)
+        if parts:
+            values = {name: column[0] for name, column in parts[0].values.items()}
+            first = Event("", parts[0].plan, (), 0, 0, parts[0].times[0], values)
+            right.total.parts.update(Total.of_events([first] * sum(len(part.times) for part in parts)).parts)
         return right
 
     return wrong

@@ -10,12 +10,12 @@ from confluent_kafka import TopicPartition
 
 from surecount._util import clock
 from surecount._util.waiting import wait_until
-from surecount.answers.explain.records import Question
 from surecount.answers.explain.search import Steps, size
 from surecount.answers.explain.trail import Trail
 from surecount.audit.records.times import format_rfc3339
 from surecount.client import Client
 from surecount.cluster.kafka import clients, topics
+from surecount.fates.records.events import Question
 
 HOUR = 3_600_000
 PIPELINE = """
@@ -89,7 +89,7 @@ def test_the_records_of_a_window_have_their_accounts_and_add_up(simulate):
 
     with Trail(run.pipeline, steps=Steps(leaf=100, whole=100)) as trail:
         proof = trail.of_question(Question("usage", start + 10 * HOUR, start + 11 * HOUR))
-    assert (proof.verdict, len(proof.records())) == ("adds_up", 180)
+    assert (proof.verdict, proof.balance.listed.count) == ("adds_up", 180)
     assert size({(topic, 0): proof.read[topic, 0]}) < 2_000
 
     asked = ("usage", "--key", "customer=ada", "--from", since, "--to", until)

@@ -5,8 +5,8 @@ from hashlib import sha256
 
 import pytest
 
-from surecount.answers.explain.records import Traced
 from surecount.cluster.kafka import clients
+from surecount.fates.table.queries import Traced
 from surecount.history.journal.entries import Fingerprint, Origin
 from surecount.history.journal.reading import read_journal
 from surecount.model import config
@@ -226,7 +226,7 @@ def test_the_fingerprint_of_a_relayed_record_is_read_from_its_copy(simulate):
     producer.produce("shop.pathway.eu", b"{}", headers=of_relay)
     assert producer.flush() == 0
     origin = Origin("eu", "shop.in", 0, 7)
-    record = Traced(origin, ("shop.pathway.eu", 0, 0), 5, 5, None, b"{}", [])
+    record = Traced(origin, ("shop.pathway.eu", 0, 0), 5, None, b"{}", [])
 
     prints = fingerprints(config.load(owner.run.file), [record])
 

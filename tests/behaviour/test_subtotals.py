@@ -19,6 +19,7 @@ from surecount.audit.subtotals.id_search import IdSearch
 from surecount.cluster.kafka import consumer_groups, topics
 from surecount.cluster.kafka.reader import TopicReader
 from surecount.cluster.kafka.spool_positions import HEADER, SpoolPosition, group_of
+from surecount.fates.records.events import Event
 from surecount.history.evidence.input import landmarks
 from surecount.history.log import KafkaLog
 from surecount.history.outputs.totals import Total
@@ -321,9 +322,12 @@ def test_a_copy_that_counts_after_its_void_was_proven_is_found(meter, monkeypatc
 
 def with_a_wrong_max(change):
     def wrong(void, others, written):
-        right = change(void, others, written)
-        if others and len(others) == 2:
-            right.total.parts.update(Total.of_events([others[0], others[0]]).parts)
+        parts = [*(others or ())]
+        right = change(void, None if others is None else parts, written)
+        if sum(len(part.times) for part in parts) == 2:
+            values = {name: column[0] for name, column in parts[0].values.items()}
+            first = Event("", parts[0].plan, (), 0, 0, parts[0].times[0], values)
+            right.total.parts.update(Total.of_events([first] * sum(len(part.times) for part in parts)).parts)
         return right
 
     return wrong

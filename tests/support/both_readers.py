@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from unittest import mock
 
-from surecount.answers.explain.engine_judge import EngineReader
 from surecount.audit.records.rules import FILTERED, Envelope
 from surecount.engine.decoding.encodings.walk import Walk
+from surecount.fates.records.engine_judge import EngineReader
 from tests.support.order_schemas import NOW
 from tests.support.verdicts import Truth, verdicts_of
 

@@ -13,8 +13,6 @@ import pytest
 from confluent_kafka import Message
 
 from surecount import testing
-from surecount.answers.explain import prefilter
-from surecount.answers.explain.engine_judge import EngineReader
 from surecount.audit.records import rules
 from surecount.audit.records.rules import FILTERED, Envelope
 from surecount.cluster.kafka.needles import sift
@@ -22,6 +20,8 @@ from surecount.engine.decoding import verdicts
 from surecount.engine.decoding.decode import Batch, Decoder
 from surecount.engine.fields import record_batches, tokens
 from surecount.engine.fields.envelopes import Envelopes
+from surecount.fates.records import prefilter
+from surecount.fates.records.engine_judge import EngineReader
 from surecount.fates.rejects.event_ids import EventIds, of_texts
 from surecount.feed.draft import sample, text
 from surecount.feed.draft.guess import Wishes, guess

@@ -7,10 +7,10 @@ from uuid import UUID
 
 import pytest
 
-from surecount.answers.explain.engine_judge import EngineReader
 from surecount.audit.records.rules import Envelope
 from surecount.cluster.local import secure
 from surecount.engine.decoding.samples import Sample
+from surecount.fates.records.engine_judge import EngineReader
 from surecount.feed.draft import sample
 from surecount.model.config.schemas import Registry as Settings
 from surecount.model.registry.client import Client

@@ -3,6 +3,5 @@
 from __future__ import annotations
 
 from surecount.answers.explain.answer import TooSlowError, explain, to_json
-from surecount.answers.explain.collecting import TooManyError
 
-__all__ = ["TooManyError", "TooSlowError", "explain", "to_json"]
+__all__ = ["TooSlowError", "explain", "to_json"]

@@ -6,19 +6,19 @@ import json
 import math
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
+from contextlib import nullcontext
 from typing import Any, get_args
 
 from surecount._util.wording import plural
 from surecount.answers.explain.deadline import Deadline
 from surecount.answers.explain.inquiry import Proof
 from surecount.answers.explain.listed import IsListed, Listed, time_text
-from surecount.answers.explain.records import Account, Question
 from surecount.answers.explain.search import size
-from surecount.answers.explain.totals import Totals
 from surecount.answers.explain.trail import Trail
 from surecount.audit.records.plans import AggregatePlan, plan
 from surecount.cluster.kafka.reader import DeletedError
 from surecount.errors import SurecountError
+from surecount.fates.records.events import Account, Question
 from surecount.history.versions import Past
 from surecount.model.config import Pipeline
 from surecount.model.spec import Field
@@ -77,16 +77,17 @@ def explain(
         except DeletedError:  # retention has moved meanwhile
             proof = trail.of_question(question, everything=everything)
     has_ledger = any(one.is_recorded for past in (history or {}).values() for one in past.versions)
-    return describe(
-        pipeline,
-        question,
-        proof,
-        limit=limit,
-        skipped=skipped,
-        is_listed=is_listed,
-        streams=streams,
-        has_ledger=has_ledger,
-    )
+    with nullcontext() if streams else proof.table:  # a stream reads the table later, which is deleted with it
+        return describe(
+            pipeline,
+            question,
+            proof,
+            limit=limit,
+            skipped=skipped,
+            is_listed=is_listed,
+            streams=streams,
+            has_ledger=has_ledger,
+        )
 
 
 def plan_of(pipeline: Pipeline, name: str | None, history: Mapping[str, Past] | None = None) -> AggregatePlan:
@@ -138,21 +139,8 @@ def describe(
     """The JSON object of an answer."""
     found, plans = proof.balance, proof.plans or [plan_of(pipeline, question.aggregate)]
     names = [field.name for field in plans[-1].keys]
-    accounts = Counter[Account]()
-    for event in (event for record in proof.bundled for event in record.events):
-        accounts[event.account] += event.count
-    records = Listed(pipeline, proof.bundled, skipped, limit, is_listed)
-    is_one_open = len({(event.key, event.start) for event in found.open}) <= 1
-    read, total = size(proof.read), size(proof.bounds)
-
-    def together(parts: Mapping[Any, Totals]) -> dict[str, Any]:
-        if len(parts) == 1:
-            return next(iter(parts.values())).written()
-        totals = Totals(*plans)
-        for part in parts.values():
-            totals.merge(part)
-        return totals.written(with_distinct=not parts)
-
+    records = Listed(pipeline, proof.table, skipped, limit, is_listed)
+    accounts, read, total = records.accounts, size(proof.read), size(proof.bounds)
     return {
         "pipeline": pipeline.name,
         "aggregate": question.aggregate,
@@ -161,9 +149,10 @@ def describe(
         "to": time_text(question.end),
         "verdict": proof.verdict,
         "summary": proof.why,
-        "written": together(found.written),
-        "listed": together(found.listed),
-        "open": Totals(*plans).add_all(found.open).written(with_distinct=is_one_open),
+        # The distinct counts of several keys or windows cannot be added.
+        "written": found.written.written(with_distinct=found.closed_groups <= 1),
+        "listed": found.listed.written(with_distinct=found.closed_groups <= 1),
+        "open": found.open.written(with_distinct=found.open_groups <= 1),
         "accounts": {account: accounts[account] for account in get_args(Account) if account in accounts},
         "records": records if streams else [*records],
         "more": records.more,
@@ -197,7 +186,7 @@ def _notes(proof: Proof, accounts: Counter[Any], *, has_ledger: bool) -> Iterabl
     found = proof.balance
     if proof.verdict == "differs" and not has_ledger:
         yield "the run ledger is not known, so all records are judged by the present file: an upgrade may be the cause"
-    if found.open and found.written:
+    if found.open_groups and found.closed_groups:
         yield "some windows are open; their records are in no total yet"
     if accounts["counted"] and not found.differences:
         yield (

@@ -1,22 +1,61 @@
-"""Compare the events of each key and window with what was written, and complete their accounts. Pure."""
+"""Compare the events of each key and window with what was written, one key and window at a time."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
+from itertools import groupby
 from typing import Any, NamedTuple
 
-import numpy as np
+import pyarrow as pa
 
-from surecount.answers.explain.accounts import Accounts
-from surecount.answers.explain.lateness import UNTOLD, Lateness, lateness
-from surecount.answers.explain.records import Event, Traced
-from surecount.answers.explain.shelf import MAX_OFFSET, grouped
 from surecount.answers.explain.totals import Totals
 from surecount.answers.explain.written import Group, Written
 from surecount.audit.records.plans import AggregatePlan
-from surecount.cluster.kafka.partition import TopicPartition
+from surecount.fates.records.event_totals import EventTotal
+from surecount.fates.table.accounts import UNCOMMITTED
+from surecount.fates.table.database import Row, unpacked
+from surecount.fates.table.filling import FateTable
+from surecount.fates.table.queries import event_columns
 from surecount.history.outputs.measures import Name
+from surecount.history.outputs.totals import Total
+from surecount.model.spec import FOREVER
+
+_OUTPUT, _COMMITTED, _UNCOMMITTED = range(3)
+
+_BY_GROUP = f"""
+SELECT start_ms, key, {_OUTPUT} AS stage, 0 AS end_ms, 0 AS plan, 0 AS time_ms, output AS amounts FROM outputs
+UNION ALL
+SELECT start_ms, key, if(is_committed, {_COMMITTED}, {_UNCOMMITTED}), end_ms, plan, time_ms, amounts
+FROM accounts WHERE is_asked AND counts(account)
+ORDER BY start_ms, key, stage, end_ms, plan
+"""
+
+TABLES = """
+-- The keys and windows that are open, or whose outputs lack the records that the job has not committed.
+CREATE TABLE unwritten (key BLOB, start_ms BIGINT, is_open BOOL);
+-- Those whose records were all late, or none; and for the others, where the late records of a partition begin.
+CREATE TABLE all_alike (key BLOB, start_ms BIGINT, are_late BOOL);
+CREATE TABLE late_bounds (key BLOB, start_ms BIGINT, part INT, punctual_end BIGINT, late_begin BIGINT);
+"""
+
+LISTED = f"""
+-- The events of the question. The outputs tell more exactly where those are that count.
+CREATE OR REPLACE VIEW listed AS
+SELECT accounts.* EXCLUDE (account, detail), unnest(
+    CASE WHEN counts(account) AND is_open THEN booked('open', detail)
+        WHEN counts(account) AND NOT is_open AND NOT is_committed THEN booked{UNCOMMITTED}
+        WHEN account = 'counted' AND (are_late OR counted_at >= late_begin)
+            THEN booked('correction', if(detail = '', 'late', detail))
+        WHEN account = 'counted' AND (NOT are_late OR counted_at < punctual_end) THEN booked('result', detail)
+        ELSE booked(account, detail)
+    END
+)
+FROM (SELECT *, part_of(counted_at) AS part FROM accounts WHERE is_asked) accounts
+LEFT JOIN unwritten USING (key, start_ms)
+LEFT JOIN all_alike USING (key, start_ms)
+LEFT JOIN late_bounds USING (key, start_ms, part);
+"""
 
 
 class Difference(NamedTuple):
@@ -30,93 +69,71 @@ class Difference(NamedTuple):
 
 @dataclass
 class Balance:
-    """``written`` and ``listed`` are the totals of closed keys and windows, ``open`` the events of the others.
+    """``written`` and ``listed`` are the totals of the ``closed_groups``, and ``open`` those of the ``open_groups``.
 
     ``unchecked`` are measures that outputs mark as incomplete. ``lacks`` and ``exceeds`` say whether a key and window
     has fewer or more events than were written.
     """
 
-    written: dict[Group, Totals] = field(default_factory=dict)
-    listed: dict[Group, Totals] = field(default_factory=dict)
-    open: list[Event] = field(default_factory=list)
+    written: Totals
+    listed: Totals
+    open: Totals
+    closed_groups: int = 0
+    open_groups: int = 0
     differences: list[Difference] = field(default_factory=list)
     unchecked: set[Name] = field(default_factory=set)
     lacks: bool = False
     exceeds: bool = False
 
 
-def balance(
-    accounts: Accounts,
-    outputs: Mapping[Group, Written],
-    plans: Sequence[AggregatePlan],
-    closed_until: int,
-    committed: Mapping[TopicPartition, int],
-) -> Balance:
-    """Compare. The outputs have the job's input before ``committed``, and may have the rest."""
+class _GroupRows(NamedTuple):
+    """What is known of one key and window. ``committed`` is None if the job has committed all of its events."""
 
-    def is_committed(event: Event) -> bool:
-        source = event.source
-        return source is None or source.position[2] < committed.get(source.position[:2], 0)
+    written: Written
+    events: Total
+    committed: Total | None
+    first_end: int
 
-    counting: dict[Group, list[Event]] = {group: [] for group in outputs}
-    for record in accounts.records:
-        for event in record.counted:
-            counting.setdefault((event.key, event.start), []).append(event)
-    found = Balance()
-    for group, events in counting.items():
-        written = outputs.get(group) or Written()
-        if not written.is_closed and all(event.end > closed_until for event in events):
-            found.open += [event.book("open", event.detail) for event in events]
+
+def balance(table: FateTable, plans: Sequence[AggregatePlan], closed_until: int) -> Balance:
+    """Compare the accounts of a booked table with its ``outputs``, and make the view ``listed``."""
+    found = Balance(Totals(*plans), Totals(*plans), Totals(*plans))
+    table.database.run("DELETE FROM unwritten;" + LISTED)
+    for (start, key), runs in groupby(table.database.runs(_BY_GROUP, 5), lambda run: run[0][:2]):
+        group = _added_up(table, plans, runs)
+        listed = Totals(*plans, total=group.events)
+        if not group.written.is_closed and group.first_end > closed_until:
+            found.open.merge(listed)
+            found.open_groups += bool(listed.count)
+            table.database.append("unwritten", [(key, start, True)])
             continue
-        totals, listed = written.totals(plans), Totals(*plans).add_all(events)
+        totals = group.written.totals(plans)
         differences = [*totals.differences(listed)]
-        if differences and len(certain := [*filter(is_committed, events)]) < len(events):
-            fewer = Totals(*plans).add_all(certain)
-            if fewer.count >= totals.count:
-                for event in (event for event in events if not is_committed(event)):
-                    event.book("pending", "the aggregate job has not committed it yet")
-                listed, differences = fewer, [*totals.differences(fewer)]
-        found.written[group], found.listed[group] = totals, listed
-        found.differences += [Difference(group, *difference) for difference in differences]
+        # The outputs may or may not have the records that the job has not committed.
+        if differences and group.committed is not None and group.committed.count >= totals.count:
+            listed = Totals(*plans, total=group.committed)
+            differences = [*totals.differences(listed)]
+            table.database.append("unwritten", [(key, start, False)])
+        found.written.merge(totals)
+        found.listed.merge(listed)
+        found.closed_groups += 1
+        found.differences += [Difference((unpacked(key), start), *difference) for difference in differences]
         found.unchecked |= totals.inexact
         found.lacks |= listed.count < totals.count
         found.exceeds |= listed.count > totals.count
     return found
 
 
-def tell_late(accounts: Accounts, outputs: Mapping[Group, Written], plans: Sequence[AggregatePlan]) -> None:
-    """Move counted events to ``result`` or ``correction``, where the evidence tells."""
-    by_job: dict[Group, list[Event]] = {}
-    for event in accounts.by_job:
-        if event.account != "pending":
-            by_job.setdefault((event.key, event.start), []).append(event)
-    told = {group: lateness(by_job[group], outputs[group], plans) for group in by_job.keys() & outputs.keys()}
-    accounts.records = [part for record in accounts.records for part in _told(record, told)]
-
-
-def _told(record: Traced, told: Mapping[Group, Lateness]) -> list[Traced]:
-    """Book the counted events of a record. A bundle has at most one, and may fall into parts."""
-    for at, event in enumerate(record.events):
-        if event.account != "counted" or (bounds := told.get((event.key, event.start))) is None:
+def _added_up(
+    table: FateTable, plans: Sequence[AggregatePlan], runs: Iterable[tuple[Row, pa.RecordBatch]]
+) -> _GroupRows:
+    outputs, events, committed, first_end = [], EventTotal(plans), None, FOREVER
+    for (_, _, stage, end, plan), rows in runs:
+        if stage == _OUTPUT:
+            outputs += rows["amounts"].to_pylist()
             continue
-        of_job = event.twin or event
-        assert of_job.source is not None
-        topic, partition, offset = of_job.source.position
-        punctual_end, late_begin = bounds.get((topic, partition), UNTOLD)
-        if of_job.alike is None:
-            _book(event, offset < punctual_end, offset >= late_begin)
-            continue
-        offsets = of_job.alike.of_records("position") & MAX_OFFSET
-        parts = []
-        for members in grouped(np.searchsorted([punctual_end, late_begin], offsets, "right")):
-            parts.append(part := record.only(members))
-            _book(part.events[at], offsets[members[0]] < punctual_end, offsets[members[0]] >= late_begin)
-        return parts
-    return [record]
-
-
-def _book(event: Event, is_punctual: bool, is_late: bool) -> None:
-    if is_late:
-        event.book("correction", event.detail or "late")
-    elif is_punctual:
-        event.book("result", event.detail)
+        if stage == _UNCOMMITTED and committed is None:
+            committed = events.total()
+        first_end = min(first_end, end)
+        events.add(event_columns(table.plans[plan], rows))
+    return _GroupRows(Written.of(outputs), events.total(), committed, first_end)

@@ -6,13 +6,13 @@ from collections.abc import Collection, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 
-from surecount.answers.explain.reading import Moment
-from surecount.answers.explain.records import Gap, Question
+from surecount.answers.explain.reading import Gap, Moment
 from surecount.answers.explain.written import Outputs
 from surecount.audit.records.plans import AggregatePlan
 from surecount.audit.records.times import format_rfc3339
 from surecount.audit.records.windows import windows_of
 from surecount.errors import DeniedError
+from surecount.fates.records.events import Question
 from surecount.history.deletions.outputs import DeletedOutputs, deleted_from
 from surecount.history.journal.entries import Close, offsets
 from surecount.history.journal.parts import read_statement

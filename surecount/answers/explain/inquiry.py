@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from statistics import median_low
 from typing import Literal
@@ -11,22 +11,26 @@ from typing import Literal
 from confluent_kafka import Message
 
 from surecount._util import clock
-from surecount.answers.explain.accounts import Accountant, Accounts
-from surecount.answers.explain.balance import Balance, balance, tell_late
-from surecount.answers.explain.bundling import Bundler
-from surecount.answers.explain.collecting import MAX_RECORDS, Choice, Judges, TooManyError, stated_offset
+from surecount.answers.explain import balance
+from surecount.answers.explain.balance import Balance
+from surecount.answers.explain.collecting import Choice, Collector
 from surecount.answers.explain.deletions import Lack, LostOutputs, of_records
-from surecount.answers.explain.listing import ids_of, in_order
-from surecount.answers.explain.reading import Moment, Reading
-from surecount.answers.explain.records import Gap, Question, Traced
+from surecount.answers.explain.lateness import tell_late
+from surecount.answers.explain.reading import Gap, Moment, Reading
 from surecount.answers.explain.search import Interval, Intervals, Search, Steps, merged, within
 from surecount.answers.explain.written import Outputs, closed_end
 from surecount.audit.records.plans import AggregatePlan
 from surecount.audit.records.windows import windows_of
 from surecount.cluster.kafka.alignment import Run
-from surecount.cluster.kafka.partition import TopicPartition
 from surecount.errors import DeniedError
-from surecount.history.journal.entries import EventId, Origin, offsets
+from surecount.fates.records.events import Question
+from surecount.fates.records.judges import Judges
+from surecount.fates.records.topics import stated_offset
+from surecount.fates.table.accounts import NOT_CLEAN, UNNAMED
+from surecount.fates.table.database import unpacked
+from surecount.fates.table.filling import FateTable
+from surecount.fates.table.queries import lacks_fates
+from surecount.history.journal.entries import offsets
 from surecount.history.scope import since
 from surecount.history.versions import History
 from surecount.model.spec import DAY_MS, FOREVER, NEVER
@@ -39,19 +43,37 @@ _DELAY_MS = 10_000
 """A job usually writes a correction within this time after its record was sent."""
 _RECENT_MS = 15 * 60_000
 _PATIENCE_S = 30.0
+_IDS_AT_ONCE = 500_000
+
+_TABLES = """
+CREATE TABLE likely (begin_place BIGINT, end_place BIGINT);
+CREATE TABLE sought (event_id BLOB, round INT);
+"""
+_UNEXPLAINED = f"account = 'unknown' OR booked(account, detail) = booked{UNNAMED}"
+_FAR = """
+SELECT arg_min(stories.origin, leader), arg_min(kafka_ms, leader)
+FROM stories JOIN records ON records.record = leader
+WHERE last_passed IS NOT NULL AND {is_far}
+GROUP BY part_of(stories.origin), offset_of(stories.origin) // {leaf}
+ORDER BY min(leader)
+"""
+_IS_UNLIKELY = """NOT EXISTS (
+    FROM likely
+    WHERE part_of(begin_place) = part_of(stories.origin) AND stories.origin BETWEEN begin_place AND end_place - 1
+)"""
 
 
 @dataclass(frozen=True)
 class Proof:
     """The records of a question, and whether they add up to what was written.
 
-    ``bundled`` has the records in no order, and one for each bundle.
+    ``table`` has the records, in its view ``listed``. Whoever gets a proof closes it.
     ``verdict`` is ``open`` if only open windows have records. ``read`` has the offsets that were read of ``bounds``.
     ``unreadable`` is the number of rejects among those whose key or event time cannot be read.
     ``deleted_until`` has a time for the topics in ``deleted``. The statements of ``periods`` stand in for outputs.
     """
 
-    bundled: list[Traced]
+    table: FateTable = field(repr=False)
     verdict: Literal["adds_up", "deleted", "differs", "open"]
     why: str
     deleted: list[Gap]
@@ -64,13 +86,9 @@ class Proof:
     deleted_until: Mapping[str, int] = field(default_factory=dict)
     periods: Sequence[str] = ()
 
-    def records(self) -> list[Traced]:
-        """Each record, by event time and origin."""
-        return [*in_order(self.bundled)]
-
 
 class Inquiry:
-    """Answers one question. The records with the origins ``apart`` are in no bundle."""
+    """Answers one question."""
 
     def __init__(
         self,
@@ -79,9 +97,8 @@ class Inquiry:
         question: Question,
         steps: Steps,
         history: History | None = None,
-        apart: Collection[Origin] = (),
     ) -> None:
-        self._history, self._apart = history or {}, apart
+        self._history = history or {}
         self._reading, self._judges, self._question, self._steps = reading, judges, question, steps
         self._notes: list[str] = []
         self._begin(reading.look())
@@ -91,14 +108,18 @@ class Inquiry:
         self._topics, self._names = now.topics, now.topics.pipeline.topics
         self._recounts = [entry for entry in now.journal.recounts if any(map(question.meets, entry.spans))]
         self._plans = self._judges.plans(question.aggregate, self._recounts)
-        self._collector = Bundler(now.topics, self._judges, self._recounts, question.aggregate, self._apart)
+        self.table = FateTable(now.topics, now.journal, self._recounts, [question.aggregate], question)
+        self._database, self._collector = self.table.database, Collector(self.table, self._judges)
+        self._database.run(_TABLES + balance.TABLES)
+        self._booked: tuple[int, Moment] | None = None
+        self._balanced: tuple[object, Balance] | None = None
         self._take, self._needles = self._collector.taker(Choice(question)), self._collector.needles(Choice(question))
         self._reading.expect(now.whole({*self._topics.inputs, *self._topics.raw}), self._needles)
-        self._outputs = Outputs(question, self._plans)
+        self._outputs = Outputs(self._database, question, self._plans)
         self._read: Intervals = {}
-        self._sought: set[EventId] = set()
+        self._rounds = 0
         self._likely: Intervals = {}
-        self._unreadable, self._lacks_fates = 0, False
+        self._unreadable = 0
         self._sources = Search(lambda at: self._reading.probe(self._now, self._collector.clock)(at), self._steps)
         self._results = Search(lambda at: self._reading.probe(self._now, _usual_end)(at), self._steps)
         last = min(question.end, clock.now_ms() + 100 * 365 * DAY_MS) - 1
@@ -111,10 +132,10 @@ class Inquiry:
     def answer(self, *, everything: bool) -> Proof:
         """Read, compare, and widen."""
         self._read_likely(everything=everything)
-        accounts, found = self._compare()
+        found = self._compare()
         if found.differences and not everything:
             self._read_hints()
-            accounts, found = self._compare()
+            found = self._compare()
         margin, is_last = self._steps.leaf, False
         while found.differences and not is_last:
             is_last = self._is_all_read()
@@ -122,17 +143,18 @@ class Inquiry:
                 self._read_likely(everything=everything)
             margin *= _GROWTH
             self._widen(FOREVER if is_last else margin)
-            accounts, found = self._compare()
+            found = self._compare()
         if self._topics.pipeline.source.remember is not None and self._read_sent_again():
-            accounts, found = self._compare()
+            found = self._compare()
         if found.differences and self._recounts:  # the copy that a recount has chosen may have another key or time
-            self._read_copies([record for record in accounts.records if record.counted])
-            accounts, found = self._compare()
-        if accounts.unexplained:
-            self._read_copies(accounts.unexplained)
-            accounts, found = self._compare()
-        tell_late(accounts, self._outputs.groups, self._plans)
-        return self._proof(accounts, found)
+            self._read_copies("counts(account)")
+            found = self._compare()
+        if self._topics.pipeline.source.id_fields:
+            self._read_copies(_UNEXPLAINED)
+            found = self._compare()
+        if self._reading.cut is None:  # an amendment does not ask which records were late
+            tell_late(self.table, self._plans)
+        return self._proof(found)
 
     def _read_likely(self, *, everything: bool) -> None:
         """Read the outputs, the records near the windows' times, and the rejects."""
@@ -145,13 +167,8 @@ class Inquiry:
         if not everything:
             bounds = {partition: some[0] for partition, some in results.items()}
             self._read_outputs(self._results.find(bounds, [(begin + 1, self._end + 1)]))
-        if everything or not any(written.results for written in self._outputs.groups.values()):
+        if everything or not self._outputs.kinds["results"]:
             self._read_outputs(results)
-        if (
-            sum(one.value["count"] for written in self._outputs.groups.values() for one in written.results)
-            > MAX_RECORDS
-        ):
-            raise TooManyError
         names = {*topics.inputs, *topics.raw}
         times = [(begin - source.out_of_orderness, self._end + source.out_of_orderness)]
         wanted = now.whole(names) if everything else self._sources.find(now.of(names), times)
@@ -177,12 +194,14 @@ class Inquiry:
         step = max(1, min(self._steps.whole, self._topics.pipeline.performance.batch_records) // 8 // len(chosen))
         middle, before, after = (self._question.begin + self._end) // 2, 0, 0
         for _ in range(_EDGE_STEPS):
-            self._gather()
-            times = self._collector.not_clean(self._now.ingested)
-            if not times:
+            self._book()
+            first, last = self._database.row(
+                f"SELECT min(time_ms), max(time_ms) FROM by_jobs WHERE booking = booked{NOT_CLEAN}"
+            )
+            if first is None:
                 return
-            before += max(step, before // 3) * (min(times) < middle)
-            after += max(step, after // 3) * (max(times) >= middle)
+            before += max(step, before // 3) * (first < middle)
+            after += max(step, after // 3) * (last >= middle)
             self._read_records({one: [(b - before, e + after) for b, e in some] for one, some in chosen.items()})
 
     def _since(self, ms: int, topics: Collection[str]) -> Intervals:
@@ -197,7 +216,7 @@ class Inquiry:
             self._outputs.take(run, "results" if run.topic_partition[0] == self._names.results else "corrections")
 
         self._reading.read(self._now, wanted, take, self._read)
-        if self._now.journal.is_hidden and any(written.adjustments for written in self._outputs.groups.values()):
+        if self._now.journal.is_hidden and self._outputs.kinds["adjustments"]:
             topic = self._topics.pipeline.journal_topics.journal
             raise DeniedError(
                 f"this number has adjustments, and this user may not read their journal, {topic}",
@@ -215,7 +234,8 @@ class Inquiry:
             bounds = [bound for one in read for bound in one]
             near = [message for message in near if bisect_right(bounds, stated_offset(message)) % 2]
         if near := [*filter(self._is_near, near)]:
-            self._unreadable += self._judges.first[-1].unreadable(self._collector.batch(near), self._question.aggregate)
+            batch = self._judges.batch(self._topics, near)
+            self._unreadable += self._judges.first[-1].unreadable(batch, self._question.aggregate)
 
     def _is_near(self, reject: Message) -> bool:
         """Whether a reject's record is among the offsets read. That of a relayed pathway may be."""
@@ -228,9 +248,11 @@ class Inquiry:
         """Read where corrections and the journal suggest that further records are."""
         now, topics, leaf = self._now, self._topics, self._steps.leaf
         inputs, disorder = now.of(topics.inputs), topics.pipeline.source.out_of_orderness
-        late = [(start, one) for (_, start), written in self._outputs.groups.items() for one in written.corrections]
-        # A late record came when the watermark was so far past the end of its window.
-        marks = {windows_of(self._plans[-1]).end_of(start) + one.value.get("late_by_ms", 0) for start, one in late}
+        marks, written_ms = set[int](), set[int]()
+        for start, correction in self._outputs.corrections():
+            # A late record came when the watermark was so far past the end of its window.
+            marks.add(windows_of(self._plans[-1]).end_of(start) + correction.value.get("late_by_ms", 0))
+            written_ms.add(correction.written_ms)
         wanted = self._sources.find(inputs, [(mark, mark + 2 * disorder + 1) for mark in marks]) if marks else {}
         for taken in (taken for void in now.journal.voids for taken in void.taken):
             if self._question.begin <= taken.event_time < self._end and taken.position[:2] in now.bounds:
@@ -240,10 +262,10 @@ class Inquiry:
                 if partition in now.bounds:
                     wanted.setdefault(partition, []).append((end - leaf, end))
         self._read_records(wanted)
-        if not self._compare()[1].lacks:
+        if not self._compare().lacks:
             return
         wanted = {}
-        for first, last in merged((one.written_ms - _DELAY_MS, one.written_ms) for _, one in late)[:_MAX_HINTS]:
+        for first, last in merged((ms - _DELAY_MS, ms) for ms in written_ms)[:_MAX_HINTS]:
             begins, ends = (self._reading.log.at_time(inputs, ms) for ms in (first, last))
             for partition, begin in begins.items():
                 end = ends.get(partition, inputs[partition][1])
@@ -256,15 +278,15 @@ class Inquiry:
         With ``source.remember``, the other records of a day that was sent again are duplicates, and no rejects.
         """
         topics, leaf, raw = self._topics, self._steps.leaf, self._now.of(self._topics.raw)
-        far: dict[tuple[TopicPartition, int], tuple[int, int]] = {}  # one offset and Kafka timestamp for each leaf
-        for origin, story in self._collector.stories.items():
-            is_far = story.raw is None
-            if story.copies:
-                is_far = not any(begin <= origin.offset < end for begin, end in self._likely.get(origin[1:3], ()))
-            if story.inputs and is_far and topics.position_of(origin) and origin[1:3] in raw:
-                far.setdefault((origin[1:3], origin.offset // leaf), (origin.offset, story.first.timestamp))
+        far = []  # one record of each leaf, with its Kafka timestamp
+        is_far = _IS_UNLIKELY if topics.pipeline.is_inline else "raw IS NULL"
+        self._database.replace("likely", self._likely_places())
+        for place, sent_ms in self._database.rows(_FAR.format(is_far=is_far, leaf=leaf)):
+            origin = self.table.places.origin(place)
+            if topics.position_of(origin) and origin[1:3] in raw:
+                far.append((origin[1:3], origin.offset, sent_ms))
         wanted: Intervals = {}
-        for (partition, _), (offset, sent_ms) in [*far.items()][:: len(far) // _MAX_HINTS + 1]:
+        for partition, offset, sent_ms in far[:: len(far) // _MAX_HINTS + 1]:
             places = {**self._reading.log.at_time(raw, sent_ms), partition: offset}
             places = {one: at for one, at in places.items() if raw[one][0] <= at < raw[one][1]}
             self._sources.sample(places)
@@ -274,6 +296,12 @@ class Inquiry:
             self._read_records(wanted)
             self._read_records(self._sources.find(raw, [(self._question.begin, self._end)]))
         return bool(wanted)
+
+    def _likely_places(self) -> Iterator[tuple[int, int]]:
+        place_of = self.table.places.of_position
+        for partition, intervals in self._likely.items():
+            for begin, end in intervals:
+                yield place_of((*partition, begin)), place_of((*partition, end))
 
     def _needed(self) -> list[str]:
         """The topics whose records count."""
@@ -293,6 +321,7 @@ class Inquiry:
             self._notes.append("an open transaction hides the newest results or corrections")
         now = self._reading.look()
         if len(now.journal.entries) != len(entries) or now.topics.raw != self._topics.raw:
+            self.table.close()
             self._begin(now)
             return True
         self._now = now
@@ -312,37 +341,44 @@ class Inquiry:
         self._read_records(around(self._needed()))
         self._reading.read(self._now, around([self._topics.rejects]), self._take_rejects, self._read)
 
-    def _read_copies(self, records: Sequence[Traced]) -> None:
-        """Read again what was read, for the ids of some records, with any key and time."""
-        if new := ids_of(records) - self._sought:
-            self._sought |= new
-            wanted = {partition: some for partition, some in self._read.items() if partition[0] in self._needed()}
-            take, needles = self._collector.taker(Choice(ids=new)), self._collector.needles(Choice(ids=new))
-            self._reading.read(self._now, wanted, take, needles=needles)
+    def _read_copies(self, condition: str) -> None:
+        """Read again what was read, for the ids of the events that meet a condition, with any key and time."""
+        self._rounds += 1
+        self._database.run(f"""
+            INSERT INTO sought SELECT DISTINCT event_id, {self._rounds}
+            FROM stories SEMI JOIN (FROM accounts WHERE is_asked AND ({condition})) USING (origin)
+            ANTI JOIN sought USING (event_id) WHERE event_id IS NOT NULL
+        """)
+        wanted = {partition: some for partition, some in self._read.items() if partition[0] in self._needed()}
+        for page in self._database.pages(f"SELECT event_id FROM sought WHERE round = {self._rounds}", _IDS_AT_ONCE):
+            choice = Choice(ids={unpacked(event_id) for (event_id,) in page})
+            self._reading.read(
+                self._now, wanted, self._collector.taker(choice), needles=self._collector.needles(choice)
+            )
 
-    def _gather(self) -> None:
-        """Make the stories. :meth:`_read_sent_again` asks each for its leaf, and whether it is at a likely offset."""
-        edges = [(*partition, edge) for partition, some in self._likely.items() for one in some for edge in one]
-        self._collector.gather(self._now, edges, self._steps.leaf)
+    def _book(self) -> None:
+        """Give each record its account, unless nothing has changed. Many steps of a search find no record."""
+        now = self._now
+        if self._booked != (self.table.additions, now):
+            self.table.book(now.counted, now.ingested, now.fates)
+            self._booked = self.table.additions, now
 
-    def _compare(self) -> tuple[Accounts, Balance]:
-        now, collector, cut = self._now, self._collector, self._reading.cut
-        self._gather()
-        self._lacks_fates = collector.look_up(now.fates)
-        stories, given_up = collector.stories, collector.given_up
-        accountant = Accountant(self._topics, now.journal, self._recounts, stories, given_up, now.ingested)
-        accounts = accountant.accounts(self._question.has)
+    def _compare(self) -> Balance:
+        self._book()
+        cut = self._reading.cut
         closed_until = cut.closed_until if cut else max(self._outputs.closed_until, self._lost.closed_until)
-        return accounts, balance(accounts, self._outputs.groups, self._plans, closed_until, now.counted)
+        compared = self._booked, self._outputs.kinds.total(), closed_until
+        if self._balanced is None or self._balanced[0] != compared:
+            self._balanced = compared, balance.balance(self.table, self._plans, closed_until)
+        return self._balanced[1]
 
-    def _proof(self, accounts: Accounts, found: Balance) -> Proof:
+    def _proof(self, found: Balance) -> Proof:
         log, now, lost = self._reading.log, self._now, self._lost
         inputs, outputs = of_records(log, now, self._needed(), self._question, self._history), lost.lack
-        if self._lacks_fates:
+        is_unlisted = False
+        if lacks_fates(self.table):
             inputs += Lack([now.gap_in_list()])
-        is_unlisted = self._lacks_fates and any(
-            event.account == "unknown" for record in accounts.records for event in record.events
-        )
+            is_unlisted = self._database.has("FROM listed WHERE account = 'unknown'")
         lack, is_replaced = inputs + outputs, lost.are_replaced
         is_unexplained = (found.lacks and not inputs) or (found.exceeds and not outputs)
         notes = [*self._notes, *(f"{where} is no result or correction" for where in self._outputs.malformed[:5])]
@@ -360,16 +396,16 @@ class Inquiry:
         ):
             verdict, why = "differs", "the records do not add up to what was written"
             lack = Lack([Gap(*one, begin) for one, (begin, _) in now.of(self._needed()).items() if begin])
-        elif found.differences or is_unlisted or (inputs and (found.open or (outputs and not is_replaced))):
+        elif found.differences or is_unlisted or (inputs and (found.open_groups or (outputs and not is_replaced))):
             verdict, why = "deleted", f"records may be missing: Kafka has deleted {lack}"
-        elif found.open and not found.written:
+        elif found.open_groups and not found.closed_groups:
             verdict, why, lack = "open", "the windows are open: nothing is written yet to compare with", Lack()
         else:
             verdict, why, lack = "adds_up", "the records add up to what was written", Lack()
         bounds = {partition: [whole] for partition, whole in self._now.bounds.items()}
         read = {one: some for one in bounds if (some := within(self._read.get(one, ()), bounds[one][0]))}
         return Proof(
-            accounts.records, verdict, why, lack.gaps, found, self._plans, read, bounds, self._unreadable, notes,
+            self.table, verdict, why, lack.gaps, found, self._plans, read, bounds, self._unreadable, notes,
             lack.until, [close.name for close in lost.periods],
         )  # fmt: skip
 

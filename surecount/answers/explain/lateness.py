@@ -1,4 +1,4 @@
-"""Tell which records of a key and window were late. Pure.
+"""Tell which records of a key and window were late.
 
 A job does not note that. But it reads each partition in order, so the late records are the last ones of each
 partition, and together they have the count and the sums of the corrections. Often only one choice fits.
@@ -6,51 +6,84 @@ partition, and together they have the count and the sums of the corrections. Oft
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
-from itertools import accumulate
-from operator import add
-from typing import Any
+from bisect import bisect_left, bisect_right
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from itertools import accumulate, groupby
+from operator import add, itemgetter, neg
 
-import numpy as np
-
-from surecount.answers.explain.records import Event
-from surecount.answers.explain.shelf import MAX_OFFSET, Column
 from surecount.answers.explain.totals import Totals, units
 from surecount.answers.explain.written import Written
 from surecount.audit.records.plans import AggregatePlan
-from surecount.cluster.kafka.partition import TopicPartition
+from surecount.fates.table.database import Row
+from surecount.fates.table.filling import FateTable
+from surecount.fates.table.queries import values_of
 from surecount.history.outputs.totals import MEMBERS
 from surecount.model.spec import Field
 
 Vector = tuple[int, ...]
 """A count, then some sums."""
-Lateness = dict[TopicPartition, tuple[int, int]]
-"""For each partition, the offset before which records were in time, and the offset from which they were late."""
 
-_NO_OFFSET = (1 << 63) - 1
-UNTOLD = 0, _NO_OFFSET
-
+MOST_LATE = 1_000_000
+"""So many late records of one key and window are told from its others. The search holds them in memory."""
+_NO_PLACE = (1 << 63) - 1
 _MAX_STEPS = 300_000
 _CLOCKS_MS = 1_000
 """By so much the clocks of a producer and a job may differ."""
 
+_GROUPS = f"""
+-- All that the job's outputs have, also if a void or a recount has taken it out since.
+CREATE OR REPLACE VIEW written_events AS
+SELECT by_jobs.* FROM by_jobs LEFT JOIN unwritten USING (key, start_ms)
+WHERE is_asked AND counted_at IS NOT NULL AND (is_committed OR is_open IS NOT false);
 
-def lateness(events: Sequence[Event], written: Written, plans: Sequence[AggregatePlan]) -> Lateness:
-    """Which events that the job has counted were late. Partitions of which nothing can be told are left out."""
-    by_partition: dict[TopicPartition, list[Event]] = {}
-    for event in events:
-        assert event.source is not None
-        by_partition.setdefault(event.source.position[:2], []).append(event)
-    count = sum(event.count for event in events)
-    if not (written.results and written.corrections):
-        counted = sum(output.value["count"] for output in (*written.results, *written.corrections))
-        bound = 0 if written.corrections else _NO_OFFSET
-        return dict.fromkeys(by_partition, (bound, bound)) if count <= counted else {}
+CREATE OR REPLACE TABLE closed_groups AS
+SELECT key, start_ms, events, sum(count) AS written, sum(count) FILTER (kind = 'corrections') AS late,
+    max(written_ms) FILTER (kind = 'results') + {_CLOCKS_MS} AS closed_ms
+FROM outputs JOIN (SELECT key, start_ms, count(*) AS events FROM written_events GROUP BY ALL) USING (key, start_ms)
+WHERE kind <> 'adjustments'
+GROUP BY key, start_ms, events;
+
+INSERT INTO all_alike
+SELECT key, start_ms, closed_ms IS NULL FROM closed_groups
+WHERE (late IS NULL OR closed_ms IS NULL) AND events <= written;
+"""
+_MIXED = "FROM closed_groups WHERE closed_ms IS NOT NULL AND events = written AND late <= {most}"
+_NEWEST = """
+WITH mixed AS ({mixed})
+SELECT start_ms, key, -1 AS part, 0 AS place, 0, 0, 0, output FROM outputs SEMI JOIN mixed USING (key, start_ms)
+UNION ALL (
+    SELECT start_ms, key, part_of(counted_at), counted_at,
+        -- A record that was sent after the result is late. One that ingest wrote before its watermark reached the
+        -- window's end is not.
+        min(counted_at) FILTER (kafka_ms > closed_ms) OVER of_partition,
+        max(counted_at) FILTER (watermark <> 0 AND watermark < end_ms - 1) OVER of_partition,
+        plan, amounts
+    FROM written_events JOIN mixed USING (key, start_ms) JOIN records USING (record)
+    WINDOW of_partition AS (
+        PARTITION BY key, start_ms, part_of(counted_at) ORDER BY counted_at DESC
+        ROWS BETWEEN UNBOUNDED PRECEDING AND UNBOUNDED FOLLOWING
+    )
+    QUALIFY row_number() OVER of_partition <= late + 1
+)
+ORDER BY start_ms, key, part, place DESC
+"""
+
+
+def tell_late(table: FateTable, plans: Sequence[AggregatePlan]) -> None:
+    """After the last balance, let the view ``listed`` say ``result`` or ``correction`` where the evidence tells."""
+    database, mixed = table.database, _MIXED.format(most=MOST_LATE)
+    database.run(_GROUPS)
+    rows = database.rows(_NEWEST.format(mixed=mixed)) if database.has(mixed) else ()
+    for (start, key), of_group in groupby(rows, itemgetter(0, 1)):
+        database.append("late_bounds", ((key, start, *bounds) for bounds in _bounds(table, plans, of_group)))
+
+
+def _bounds(table: FateTable, plans: Sequence[AggregatePlan], rows: Iterable[Row]) -> Iterator[tuple[int, int, int]]:
+    """For each part, the place before which records were in time, and the place from which they were late."""
+    by_part = groupby(rows, itemgetter(2))
     late = Totals(*plans)
-    for correction in written.corrections:
+    for correction in Written.of(row[-1] for row in next(by_part)[1]).corrections:
         late.add_output(correction.value)
-    if count != late.count + sum(result.value["count"] for result in written.results):
-        return {}
     sums, errors = late.sums, late.errors
     names = [name for name in sums if name[0] not in MEMBERS and name not in late.inexact]
 
@@ -58,82 +91,46 @@ def lateness(events: Sequence[Event], written: Written, plans: Sequence[Aggregat
         pairs = zip(names, total[1:], strict=True)
         return total[0] == late.count and all(2 * abs(sums[name] - own) <= errors.get(name, 0) for name, own in pairs)
 
-    partitions = {partition: _Records(by_partition[partition]) for partition in sorted(by_partition, reverse=True)}
-    tails = [records.tails([late.fields[name] for name in names], late.count) for records in partitions.values()]
-    closed_ms = max(result.written_ms for result in written.results) + _CLOCKS_MS
-    likely = [records.likely(closed_ms) for records in partitions.values()]
+    fields = [late.fields[name] for name in names]
+    partitions = {part: _NewestRecords(table, events, fields, late.count) for part, events in by_part}
+    tails = [records.tails for records in partitions.values()]
+    likely = [records.likely for records in partitions.values()]
     any_length = [range(len(tail)) for tail in tails]
     lengths = _fitting(tails, likely, late.count, fits) or _fitting(tails, any_length, late.count, fits) or []
-    return {
-        partition: (records.begin_of(max(fitting)), records.begin_of(min(fitting)))
-        for (partition, records), fitting in zip(partitions.items(), lengths, strict=False)
-    }
+    for (part, records), fitting in zip(partitions.items(), lengths, strict=False):
+        yield part, records.begin_of(max(fitting)), records.begin_of(min(fitting))
 
 
 def _plus(one: Vector, other: Vector) -> Vector:
     return tuple(map(add, one, other))
 
 
-class _Records:
-    """The records of some events of one partition, the newest first."""
+class _NewestRecords:
+    """The newest records of one partition, of which up to ``most`` events may be late.
 
-    def __init__(self, events: Sequence[Event]) -> None:
-        self._alone = [event for event in events if event.alike is None]
-        self._bundled = [(event, event.alike) for event in events if event.alike is not None]
-        sources = [event.source for event in self._alone if event.source]
-        offsets = self._column([seen.position[2] for seen in sources], "position")
-        offsets[len(sources) :] &= MAX_OFFSET
-        self._order = np.argsort(-offsets, kind="stable")
+    ``tails`` has the vector of no record, of the newest one, of the newest two, and so on. ``likely`` says how many
+    records may be late, by their timestamps.
+    """
+
+    def __init__(self, table: FateTable, events: Iterable[Row], fields: Sequence[Field], most: int) -> None:
+        self._places: list[int] = []
+        vectors, first_late, last_punctual = [], None, None
         # A record of a transform may have several events.
-        self._begins = np.flatnonzero(np.diff(offsets[self._order], prepend=-1))
-        firsts = self._order[self._begins]
-        self._offsets = offsets[firsts]
-        self._timestamps = self._column([seen.timestamp for seen in sources], "timestamp")[firsts]
-        self._watermarks = self._column([seen.watermark or 0 for seen in sources], "watermark")[firsts]
-        ordered = [*self._alone, *(event for event, _ in self._bundled)]
-        self._ends = np.repeat([event.end for event in ordered], [event.count for event in ordered])[firsts]
-
-    def _column(self, alone: Sequence[int], name: str) -> Column:
-        return np.concatenate([np.array(alone, np.int64), *(alike.of_records(name) for _, alike in self._bundled)])
-
-    def _newest_values(self, name: str, count: int) -> list[Any]:
-        """The values of a field in the newest so many events."""
-        columns = [np.array([event.values.get(name) for event in self._alone], object)]
-        is_wanted = np.zeros(len(self._order), bool)
-        is_wanted[self._order[:count]] = True
-        begin = len(self._alone)
-        columns[0] = columns[0][is_wanted[:begin]]
-        for event, alike in self._bundled:
-            wanted = alike.only(is_wanted[begin : begin + len(alike)])
-            columns.append(wanted.values(name).astype(object) if name in event.values else np.full(len(wanted), None))
-            begin += len(alike)
-        places = np.searchsorted(np.flatnonzero(is_wanted), self._order[:count])
-        values: list[Any] = np.concatenate(columns)[places].tolist()
-        return values
+        for bounded, of_record in groupby(events, itemgetter(3, 4, 5)):
+            place, first_late, last_punctual = bounded
+            values = [values_of(table.plans[plan], amounts) for *_, plan, amounts in of_record]
+            sums = (sum(units(field, event.get(field.name)) for event in values) for field in fields)
+            vectors.append((len(values), *sums))
+            self._places.append(place)
+        nothing = (0,) * (len(fields) + 1)
+        self.tails = [tail for tail in accumulate(vectors, _plus, initial=nothing) if tail[0] <= most]
+        surely = 0 if first_late is None else bisect_right(self._places, -first_late, key=neg)
+        possibly = len(vectors) if last_punctual is None else bisect_left(self._places, -last_punctual, key=neg)
+        self.likely = range(surely, possibly + 1)
 
     def begin_of(self, records: int) -> int:
-        """The first offset of the newest so many records."""
-        return int(self._offsets[records - 1]) if records else _NO_OFFSET
-
-    def tails(self, fields: Sequence[Field], most: int) -> list[Vector]:
-        """The vector of no record, of the newest one, of the newest two, and so on, up to ``most`` events."""
-        counts = np.append(self._begins, len(self._order))
-        counts = counts[counts <= most].tolist()
-        columns = [counts]
-        for field in fields:
-            sums = [*accumulate((units(field, one) for one in self._newest_values(field.name, most)), initial=0)]
-            columns.append([sums[count] for count in counts])
-        return [*zip(*columns, strict=True)]
-
-    def likely(self, closed_ms: int) -> range:
-        """How many records may be late.
-
-        One that was sent after the result is. One that ingest wrote before its watermark reached the window's end is
-        not.
-        """
-        after = np.flatnonzero(self._timestamps > closed_ms)
-        before = np.flatnonzero((self._watermarks != 0) & (self._watermarks < self._ends - 1))
-        return range(after.max(initial=-1) + 1, before.min(initial=len(self._offsets)) + 1)
+        """The first place of the newest so many records."""
+        return self._places[records - 1] if records else _NO_PLACE
 
 
 def _fitting(

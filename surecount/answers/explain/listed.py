@@ -5,66 +5,110 @@ from __future__ import annotations
 import json
 import math
 from base64 import b64encode
-from collections.abc import Callable, Iterator, Sequence
+from collections import Counter
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import lru_cache
 from itertools import islice
 from typing import Any
 
-from surecount.answers.explain.listing import in_order
-from surecount.answers.explain.records import Event, Traced
 from surecount.answers.explain.totals import shown
+from surecount.audit.records.plans import AggregatePlan
 from surecount.audit.records.rules import Envelope
 from surecount.audit.records.times import format_rfc3339
 from surecount.audit.records.truth import Truth
+from surecount.fates.table.database import unpacked
+from surecount.fates.table.filling import FateTable, amount_names
+from surecount.history.journal.entries import EventId
 from surecount.model.config import Pipeline
 from surecount.model.registry.schemas import HEADER
-from surecount.model.spec import MAX_EVENT_TIME_MS
+from surecount.model.spec import MAX_EVENT_TIME_MS, Field
 
 _WIRE_HEAD = 5
+_SORTED_IN_MEMORY = 50_000
+"""With a LIMIT, DuckDB keeps that many rows in memory. Without one, it sorts on disk."""
 
 IsListed = Callable[[str, str], bool]
 """Chooses events by their account and its detail."""
+
+_KINDS = """
+SELECT account, detail, plan, amounts IS NOT NULL, count(*) FROM listed GROUP BY ALL ORDER BY min(time_ms), max(time_ms)
+"""
+_RECORDS = """
+SELECT account, detail, listed.origin, stories.event_id, value_at, value_bytes, schema_header,
+    plan, key, start_ms, listed.time_ms, amounts
+FROM listed
+JOIN stories USING (origin)
+JOIN records ON records.record = leader
+-- The events of a record stay together.
+LEFT JOIN (
+    SELECT origin, max(time_ms) AS last_ms FROM by_recounts WHERE is_asked GROUP BY origin HAVING count(*) > 1
+) several ON several.origin = listed.origin
+ORDER BY coalesce(last_ms, listed.time_ms), sort_key, turn, event
+"""
 
 
 class Listed:
     """An object for each event that ``is_listed``, from number ``skipped`` on. It is made when it is read.
 
-    ``more`` is the number of those after the ``limit``.
+    ``more`` is the number of those after the ``limit``. ``accounts`` has the numbers of all events, listed or not.
     """
 
     def __init__(
-        self, pipeline: Pipeline, bundled: Sequence[Traced], skipped: int, limit: int | None, is_listed: IsListed | None
+        self, pipeline: Pipeline, table: FateTable, skipped: int, limit: int | None, is_listed: IsListed | None
     ) -> None:
-        self._pipeline, self._is_listed = pipeline, is_listed
+        self._pipeline, self._table, self._is_listed = pipeline, table, is_listed
         self._skipped, self._end = skipped, None if limit is None else skipped + limit
-        self._records = [record for record in bundled if self._events(record)]
-        total = sum(event.count for record in self._records for event in self._events(record))
+        self.accounts: Counter[str] = Counter()
+        self._shapes: dict[tuple[int, bool], None] = {}
+        total = 0
+        for account, detail, plan, has_amounts, events in table.database.rows(_KINDS):
+            self.accounts[account] += events
+            if is_listed is None or is_listed(account, detail):
+                self._shapes[plan, has_amounts] = None
+                total += events
         self.more = 0 if self._end is None else max(0, total - self._end)
 
     def __iter__(self) -> Iterator[dict[str, Any]]:
-        read_value = _value_reader(self._pipeline)
-        return (_record(record, event, read_value(record)) for record, event in self._rows())
+        table, is_listed, read_value = self._table, self._is_listed, _value_reader(self._pipeline)
+        is_short = is_listed is None and self._end is not None and self._end <= _SORTED_IN_MEMORY
+        rows = table.database.rows(f"{_RECORDS} LIMIT {self._end}" if is_short else _RECORDS)
+        if is_listed is not None:
+            rows = (row for row in rows if is_listed(row[0], row[1]))
+        keys = [[field.name for field in plan.keys] for plan in table.plans]
+        measured = [*map(_measured, table.plans)]
+        for row in islice(rows, self._skipped, self._end):
+            account, detail, place, event_id, value_at, value_bytes, schema_header, plan, key, start, time, amounts = (
+                row
+            )
+            origin, fields = table.places.origin(place), {}
+            if amounts is not None:
+                exact = unpacked(amounts)
+                fields = {field.name: shown(field, exact[at]) for field, at in measured[plan]}
+            yield {
+                "topic": origin.topic,
+                "partition": origin.partition,
+                "offset": origin.offset,
+                "pathway": origin.pathway,
+                "time": time_text(time),
+                "event_id": event_id and _id_text(unpacked(event_id)),
+                "key": dict(zip(keys[plan], unpacked(key), strict=True)),
+                "start": time_text(start),
+                "account": account,
+                "detail": detail,
+                "fields": fields,
+                "value": read_value(table.value(value_at, value_bytes), schema_header, origin.topic),
+            }
 
     def names(self) -> tuple[list[str], list[str]]:
         """The names in the members ``key`` and ``fields`` of all objects, also beyond the limit, the oldest first."""
-        keys: dict[str, object] = {}
-        fields: dict[str, object] = {}
-        events = (event for record in self._records for event in self._events(record))
-        for event in sorted(events, key=lambda event: event.time_bounds):
-            for field in event.plan.keys:
-                keys[field.name] = None
-            fields |= event.values
+        keys: dict[str, None] = {}
+        fields: dict[str, None] = {}
+        for number, has_amounts in self._shapes:
+            plan = self._table.plans[number]
+            keys |= dict.fromkeys(field.name for field in plan.keys)
+            fields |= dict.fromkeys(measure.field.name for measure in plan.measures if has_amounts)
         return [*keys], [*fields]
-
-    def _events(self, record: Traced) -> list[Event]:
-        if self._is_listed is None:
-            return record.events
-        return [event for event in record.events if self._is_listed(event.account, event.detail)]
-
-    def _rows(self) -> Iterator[tuple[Traced, Event]]:
-        rows = ((record, event) for record in in_order(self._records, self._end) for event in self._events(record))
-        return islice(rows, self._skipped, self._end)
 
 
 @lru_cache(maxsize=256)
@@ -72,23 +116,14 @@ def time_text(ms: int) -> str:
     return format_rfc3339(min(ms, MAX_EVENT_TIME_MS + 1))
 
 
-def _record(record: Traced, event: Event, value: Any) -> dict[str, Any]:
-    fields, event_id = {one.field.name: one.field for one in event.plan.measures}, record.event_id
-    is_one_text = event_id is None or len(event_id) == 1
-    return {
-        "topic": record.origin.topic,
-        "partition": record.origin.partition,
-        "offset": record.origin.offset,
-        "pathway": record.origin.pathway,
-        "time": time_text(event.time),
-        "event_id": event_id and event_id[0] if is_one_text else json.dumps(event_id, separators=(",", ":")),
-        "key": {field.name: part for field, part in zip(event.plan.keys, event.key, strict=True)},
-        "start": time_text(event.start),
-        "account": event.account,
-        "detail": event.detail,
-        "fields": {name: shown(fields[name], exact) for name, exact in event.values.items()},
-        "value": value,
-    }
+def _measured(plan: AggregatePlan) -> list[tuple[Field, int]]:
+    """The measured fields in the order of results, each with its index in the column ``amounts``."""
+    fields = {measure.field.name: measure.field for measure in plan.measures}
+    return [(field, amount_names(plan).index(name)) for name, field in fields.items()]
+
+
+def _id_text(event_id: EventId) -> str:
+    return event_id[0] if len(event_id) == 1 else json.dumps(event_id, separators=(",", ":"))
 
 
 def _finite(text: str) -> float:
@@ -97,20 +132,20 @@ def _finite(text: str) -> float:
     return number
 
 
-def _value_reader(pipeline: Pipeline) -> Callable[[Traced], Any]:
+def _value_reader(pipeline: Pipeline) -> Callable[[bytes | None, bytes | None, str], Any]:
     """Make a function that gives a record's value as JSON: its document, or else its text, or else its bytes."""
     written = pipeline.spec().format
     truth = Truth(pipeline, spec=pipeline.spec()) if written.kind in ("avro", "protobuf") else None
     head = _WIRE_HEAD if written.kind == "json-schema" and written.registry else 0
     decode = json.JSONDecoder(parse_float=_finite, parse_constant=_finite).decode
 
-    def read(record: Traced) -> Any:
-        if (value := record.value) is None:
+    def read(value: bytes | None, schema_header: bytes | None, topic: str) -> Any:
+        if value is None:
             return None
-        envelope = Envelope(headers={HEADER: record.schema_header}, topic=record.origin.topic)
         with suppress(ValueError, RecursionError):
             if truth is None:
-                return decode(value[0 if record.schema_header else head :].decode("utf-8-sig"))
+                return decode(value[0 if schema_header else head :].decode("utf-8-sig"))
+            envelope = Envelope(headers={HEADER: schema_header}, topic=topic)
             if not isinstance(document := truth.documents([value], [envelope])[0], str):
                 return decode(json.dumps(document, default=str))
         with suppress(UnicodeDecodeError):

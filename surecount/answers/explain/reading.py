@@ -5,12 +5,11 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from confluent_kafka import Message
 
 from surecount._util import clock
-from surecount.answers.explain.collecting import Topics
-from surecount.answers.explain.records import Gap
 from surecount.answers.explain.search import Interval, Intervals, Probe, merged, size, split, turns, within, without
 from surecount.cluster.kafka.alignment import Run
 from surecount.cluster.kafka.needles import Needle, Needles, sift
@@ -18,6 +17,7 @@ from surecount.cluster.kafka.partition import TopicPartition
 from surecount.cluster.kafka.reader import offset_of
 from surecount.cluster.kafka.sifter import Sifter
 from surecount.errors import SurecountError
+from surecount.fates.records.topics import Topics
 from surecount.history.journal.entries import Cut, offsets
 from surecount.history.journal.log import Journal
 from surecount.history.journal.reading import read_journal
@@ -33,6 +33,17 @@ _WORTH_A_PROCESS = 200_000
 _WORTH_SHARING = 8_000
 _PART = 500_000
 """At most so many offsets are sifted by the second process before it answers."""
+
+
+class Gap(NamedTuple):
+    """Kafka has deleted the offsets of a partition before ``end``."""
+
+    topic: str
+    partition: int
+    end: int
+
+    def __str__(self) -> str:
+        return f"the offsets of {self.topic}-{self.partition} before {self.end}"
 
 
 @dataclass(frozen=True)

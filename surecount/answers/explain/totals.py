@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any
 
-from surecount.answers.explain.records import Event
 from surecount.audit.records import exact
 from surecount.audit.records.plans import AggregatePlan
 from surecount.history.outputs.measures import ADDITIVE, KINDS, MARKS, REMAINDER, Name
@@ -28,12 +27,11 @@ def units(field: Field, value: Any) -> int:
 class Totals:
     """A ``total`` of events, or of outputs, with the measures of some plans. ``unsure`` are further inexact ones."""
 
-    def __init__(self, *plans: AggregatePlan) -> None:
+    def __init__(self, *plans: AggregatePlan, total: Total | None = None) -> None:
         self.fields: dict[Name, Field] = {(m.kind, m.field.name): m.field for plan in plans for m in plan.measures}
-        self.total = Total(0, 0, {})
+        self.total = total or Total(0, 0, {})
         self.unsure: set[Name] = set()
         self._plans = plans
-        self._events: list[Event] = []
 
     @property
     def count(self) -> int:
@@ -59,14 +57,6 @@ class Totals:
     def errors(self) -> dict[Name, int]:
         """Twice the rounding error that each float sum may have, in its units."""
         return {name: 2 * exact.float_units(rounding) for name, rounding in self.total.rounding.items()}
-
-    def add_all(self, events: Iterable[Event]) -> Totals:
-        """Add events, each with the measures of its own configuration."""
-        self._events += events
-        plans = {id(event.plan): event.plan for event in self._events}.values()
-        self.fields |= {(one.kind, one.field.name): one.field for plan in plans for one in plan.measures}
-        self.total = Total.of_events(self._events, self._plans)
-        return self
 
     def add_output(self, output: Mapping[str, Any]) -> Totals:
         """Add a parsed result, correction or adjustment. Raises as ``read_output``."""

@@ -1,22 +1,25 @@
-"""The results, corrections and adjustments of the keys and windows of a question. Pure."""
+"""The results, corrections and adjustments of the keys and windows of a question."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+import pickle
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import Any, NamedTuple
 
 from confluent_kafka import Message
 
-from surecount.answers.explain.prefilter import needles_of_outputs
-from surecount.answers.explain.records import Question
 from surecount.answers.explain.totals import Totals
 from surecount.audit.records.plans import AggregatePlan, Key
 from surecount.audit.records.times import parse_rfc3339
 from surecount.cluster.kafka.alignment import Run
 from surecount.cluster.kafka.needles import sift
 from surecount.cluster.kafka.reader import offset_of, where
+from surecount.fates.records.events import Question
+from surecount.fates.records.prefilter import needles_of_outputs
+from surecount.fates.table.database import Database, packed
 from surecount.history.outputs.measures import KINDS
 from surecount.history.outputs.merging import merge_parsed
 from surecount.history.outputs.parsing import UNREADABLE, parse, read_output
@@ -24,6 +27,10 @@ from surecount.model.spec import FOREVER, NEVER
 
 Group = tuple[Key, int]
 """A key, and the start of a window."""
+
+_TABLE = """
+CREATE TABLE outputs (key BLOB, start_ms BIGINT, kind TEXT, count BIGINT, written_ms BIGINT, output BLOB)
+"""
 
 
 class Output(NamedTuple):
@@ -35,6 +42,11 @@ class Output(NamedTuple):
     written_ms: int
     value: dict[str, Any]
 
+    @property
+    def kind(self) -> str:
+        """The member of :class:`Written` that it belongs to."""
+        return "adjustments" if "adjustment" in self.value else self.topic
+
 
 @dataclass
 class Written:
@@ -43,6 +55,14 @@ class Written:
     results: list[Output] = field(default_factory=list)
     corrections: list[Output] = field(default_factory=list)
     adjustments: list[Output] = field(default_factory=list)
+
+    @classmethod
+    def of(cls, stored: Iterable[bytes]) -> Written:
+        """Read the column ``output``."""
+        written = cls()
+        for output in map(pickle.loads, stored):
+            getattr(written, output.kind).append(output)
+        return written
 
     @property
     def is_closed(self) -> bool:
@@ -62,15 +82,17 @@ class Written:
 
 
 class Outputs:
-    """Collects the outputs that a question asks for.
+    """Collects the outputs that a question asks for, in the table ``outputs``.
 
     ``closed_until`` is the latest end of a window that was seen closed. ``malformed`` names unreadable outputs.
+    ``kinds`` has their numbers.
     """
 
-    def __init__(self, question: Question, plans: Sequence[AggregatePlan]) -> None:
-        self._question, self._plans = question, plans
+    def __init__(self, database: Database, question: Question, plans: Sequence[AggregatePlan]) -> None:
+        self._database, self._question, self._plans = database, question, plans
+        database.run(_TABLE)
         self._needles = needles_of_outputs(question)
-        self.groups: dict[Group, Written] = {}
+        self.kinds: Counter[str] = Counter()
         self.closed_until = NEVER
         self.malformed: list[str] = []
 
@@ -100,9 +122,17 @@ class Outputs:
                 if question.begin <= start < question.end and question.has_key([*row["key"]], key):
                     about = {"id": entry, "reason": "", "total": row, "as_of": as_of}
                     value = {"count": 0, "sum": {}, "late_by_ms": 0, "adjustment": about}
-                    self.groups.setdefault((key, start), Written()).adjustments.append(
-                        Output("corrections", 0, -1, 0, value)
-                    )
+                    self._add((key, start), Output("corrections", 0, -1, 0, value))
+
+    def corrections(self) -> Iterator[tuple[int, Output]]:
+        """The corrections of late records, each after the start of its window."""
+        for start, output in self._database.rows("SELECT start_ms, output FROM outputs WHERE kind = 'corrections'"):
+            yield start, pickle.loads(output)
+
+    def _add(self, group: Group, output: Output) -> None:
+        [key], count = packed([group[0]]), min(max(NEVER, output.value["count"]), FOREVER)
+        self._database.append("outputs", [(key, group[1], output.kind, count, output.written_ms, pickle.dumps(output))])
+        self.kinds[output.kind] += 1
 
     def _take(self, message: Message, topic: str, partition: int) -> None:
         question, value = self._question, parse(message.value() or b"")
@@ -113,10 +143,9 @@ class Outputs:
         if not is_asked or not question.has_key([*value["key"]], key):
             return
         output, alone = Output(topic, partition, offset_of(message), message.timestamp()[1], value), Written()
-        kind = "adjustments" if "adjustment" in value else topic
-        getattr(alone, kind).append(output)
+        getattr(alone, output.kind).append(output)
         alone.totals(self._plans).written()  # raises now, and not later, if it is malformed
-        getattr(self.groups.setdefault((key, start), Written()), kind).append(output)
+        self._add((key, start), output)
 
 
 def closed_end(message: Message) -> int | None:

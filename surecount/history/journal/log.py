@@ -161,6 +161,11 @@ class Journal:
         newest_first = reversed(self.recounts)
         return next((one for one in newest_first if any(span.has(aggregate, start) for span in one.spans)), None)
 
+    @cached_property
+    def held_spans(self) -> dict[int, list[Span]]:
+        """By the number of each recount, the windows of which it is the newest."""
+        return {one.number: self._not_redone(one, one.spans, by_voids=False) for one in self.recounts}
+
     def unsettled(self) -> list[tuple[Void, Span]]:
         """The windows in which a min, max, latest or distinct may still have void events, each with its void."""
         return [(void, rest) for void in self.voids for rest in self._not_redone(void, void.unsettled, by_voids=True)]

@@ -85,7 +85,7 @@ class Total:
     def of_events(events: Sequence[Any], plans: Iterable[Any] = ()) -> Total:
         """Count events, each with its ``time``, its ``values`` by field, and the measures of its own ``plan``.
 
-        An event stands for those that are ``alike``, unless that is None. The total has the measures of ``plans``, too.
+        The total has the measures of ``plans``, too.
         """
         by_plan: dict[int, list[Any]] = {}
         for event in events:
@@ -98,7 +98,7 @@ class Total:
                 _, timed = measures.setdefault((measure.kind, name := measure.field.name), (measure.field, []))
                 timed.append(_timed(several, name))
         values = {name: KINDS[name[0]].of_records(of, chain(*timed)) for name, (of, timed) in measures.items()}
-        return Total.of_values(sum(1 if event.alike is None else len(event.alike) for event in events), values)
+        return Total.of_values(len(events), values)
 
     @staticmethod
     def empty(aggregate: Aggregate) -> Total:
@@ -245,11 +245,8 @@ class Total:
 def _timed(events: Iterable[Any], name: str) -> Iterator[tuple[int, Any]]:
     """The times and the values of a field, of those events that have one."""
     for event in events:
-        if event.alike is None:
-            if (value := event.values.get(name)) is not None:
-                yield event.time, value
-        elif name in event.values:
-            yield from event.alike.timed(name)
+        if (value := event.values.get(name)) is not None:
+            yield event.time, value
 
 
 def read_sums(record: Mapping[str, Any]) -> dict[str, Amount]:

@@ -9,8 +9,9 @@ from typing import Any
 
 from confluent_kafka import Message
 
-from surecount.answers.explain.records import Position, Traced
 from surecount.cluster.kafka.reader import offset_of
+from surecount.fates.records.events import Position
+from surecount.fates.table.queries import Traced
 from surecount.history.journal.entries import OF_BYTES, Fingerprint
 from surecount.history.log import KafkaLog
 from surecount.model.config import Kafka, Pipeline

@@ -13,15 +13,16 @@ from itertools import compress
 
 from confluent_kafka import Message
 
-from surecount.answers.explain.collecting import Collector, Judges, Topics
-from surecount.answers.explain.engine_judge import EngineJudge
-from surecount.answers.explain.records import Event, Position
 from surecount.cluster.kafka import topics
 from surecount.cluster.kafka.alignment import Run
 from surecount.cluster.kafka.partition import TopicPartition, named
 from surecount.cluster.kafka.ranges import Ranges
 from surecount.cluster.kafka.reader import offset_of
 from surecount.errors import SurecountError
+from surecount.fates.records.engine_judge import EngineJudge
+from surecount.fates.records.events import Event, Position
+from surecount.fates.records.judges import Judges
+from surecount.fates.records.topics import Topics
 from surecount.history.dropped import KEPT, UNKNOWN
 from surecount.history.journal.entries import Cut, Span, offsets
 from surecount.history.kept import CommittedFates, without_markers
@@ -51,7 +52,7 @@ class JobState:
         self._names = {span.aggregate for span in spans}
         self._is_wanted = in_spans(spans)
         self._judges = Judges(pipeline, history, EngineJudge)
-        self._collector = Collector(Topics(pipeline), self._judges, (), None)
+        self._topics = Topics(pipeline)
 
     def rows(self, cut: Cut, begins: Offsets, scope: Scope | None) -> Iterator[Row]:
         """Parts of each cell's total at a cut, in no order. Raises UnlistedError and SurecountError.
@@ -97,7 +98,7 @@ class JobState:
 
     def _counted(self, at: TopicPartition, records: list[Message]) -> Iterator[Event]:
         for version, part in self._judges.counting_at.split(Run(at, records)) if records else ():
-            batch = self._collector.batch(part.messages)
+            batch = self._judges.batch(self._topics, part.messages)
             for _, event in self._judges.counting[version].events(batch, self._names):
                 if self._is_wanted(event.aggregate, event.start):
                     yield event

@@ -13,7 +13,6 @@ from typing import Any
 
 from surecount._util import clock
 from surecount._util.sorting import Sorted
-from surecount.answers.explain.taken_in import taken_in
 from surecount.answers.view import places
 from surecount.answers.view.memory import memories_of
 from surecount.cluster.flink.code import users_code
@@ -23,6 +22,7 @@ from surecount.cluster.kafka.patterns import resolved
 from surecount.cluster.kafka.ranges import Ranges
 from surecount.cluster.kafka.transactional_producer import Record
 from surecount.errors import SurecountError
+from surecount.fates.records.taken_in import taken_in
 from surecount.history.cuts.aligned_cut import take_cut
 from surecount.history.defaults import continuing
 from surecount.history.evidence.doubts import Doubt

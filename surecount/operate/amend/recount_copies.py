@@ -7,10 +7,10 @@ from contextlib import closing
 
 import numpy as np
 
-from surecount.answers.explain.taken_in import refused_earlier
 from surecount.cluster.kafka.partition import TopicPartition
 from surecount.cluster.kafka.ranges import Ranges
 from surecount.engine.recount.offset_sets import BLOCK_OFFSETS
+from surecount.fates.records.taken_in import refused_earlier
 from surecount.fates.rejects.reading import committed_ranges, read
 from surecount.history.dropped import KEPT, UNKNOWN, Int64s
 from surecount.history.journal.entries import Recount, Span, offsets

@@ -7,9 +7,9 @@ from contextlib import closing
 from dataclasses import dataclass
 from functools import cached_property
 
-from surecount.answers.explain.collecting import Topics
 from surecount.cluster.kafka.ranges import Ranges
 from surecount.engine.windowing import window_bounds
+from surecount.fates.records.topics import Topics
 from surecount.fates.rejects.covered import Dismissals
 from surecount.fates.rejects.reading import committed_ranges
 from surecount.history import run_code

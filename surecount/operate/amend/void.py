@@ -13,11 +13,11 @@ from typing import Any
 
 from surecount._util import clock
 from surecount._util.waiting import WaitTimeoutError, wait_until
-from surecount.answers.explain.engine_judge import EngineJudge
 from surecount.answers.explain.trail import Trail
 from surecount.cluster.flink.rest import Flink
 from surecount.engine.fields.times import to_rfc3339
 from surecount.errors import SurecountError
+from surecount.fates.records.engine_judge import EngineJudge
 from surecount.history.cuts.aligned_cut import take_cut
 from surecount.history.cuts.closed_until import closed_until
 from surecount.history.evidence.input.lost_books import check_may_amend
@@ -234,7 +234,7 @@ class Voiding:
                 targets = refused_copies(pipeline, self.history, journal, trail)
             else:
                 targets = search(pipeline, journal, cut, trail, request or Request(), self.on_note)
-            windows = Windows(pipeline, self.history, journal, cut, trail, self.on_progress, self.on_note)
+            windows = Windows(pipeline, self.history, journal, cut, trail, self.on_progress)
             changes = windows.without(targets.records)
             if request is None and not changes:
                 changes, settled = windows.settled()

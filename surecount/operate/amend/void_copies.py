@@ -7,11 +7,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from surecount.answers.explain.accounts import Accountant
-from surecount.answers.explain.collecting import Choice, Collector, Topics
-from surecount.answers.explain.trail import Traced, Trail
+from surecount.answers.explain.collecting import Choice, Collector
+from surecount.answers.explain.trail import Trail
 from surecount.audit.proofs.copies.retry_notes import Retry, RetryNotes, runs_of
 from surecount.errors import SurecountError
+from surecount.fates.records.topics import Topics
+from surecount.fates.table.filling import FateTable
+from surecount.fates.table.queries import Traced, traced
 from surecount.history.journal.entries import Recount, Void
 from surecount.history.journal.log import Journal
 from surecount.history.versions import NO_PAST, History
@@ -57,10 +59,10 @@ def _traced(pipeline: Pipeline, journal: Journal, trail: Trail, retries: Sequenc
     """Give noted records their accounts, by the rules of their runs and of later recounts."""
     runs = runs_of(retries)
     topics = Topics(pipeline.with_found(run.topic_partition[0] for run in runs))
-    collector = Collector(topics, trail.judges, journal.recounts, None)
-    for run in runs:
-        collector.taker(Choice())(run)
-    # The audit notes only records that the job has kept. Kafka may have deleted that part of its list by now.
-    for story in collector.stories.values():
-        story.inputs = story.inputs or story.copies
-    return Accountant(topics, journal, journal.recounts, collector.stories, {}, {}).accounts().records
+    with FateTable(topics, journal, journal.recounts) as table:
+        take = Collector(table, trail.judges).taker(Choice())
+        for run in runs:
+            take(run)
+        # The audit notes only records that the job has kept. So its list is not asked, which Kafka may have deleted.
+        table.book()
+        return [*traced(table)]

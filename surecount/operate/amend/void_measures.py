@@ -6,15 +6,13 @@ these are known. If not, a measure is *unsettled*, unless an event that stays sh
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
+from surecount.fates.records.event_totals import EventColumns, EventTotal
+from surecount.fates.records.events import Event
 from surecount.history.outputs.measures import ADDITIVE, KINDS, Name
 from surecount.history.outputs.totals import Total
-
-if TYPE_CHECKING:
-    from surecount.answers.explain.trail import Event
 
 
 @dataclass(frozen=True)
@@ -28,26 +26,33 @@ class Change:
 
 def needs_others(void: Sequence[Event], written: Total | None) -> bool:
     """Whether :func:`change` can use the events that stay. ``written`` is None for a window that is open."""
-    if written is None:
-        return bool(_at_stake(void, (), None))
-    if written.count == len(void):
+    if written is not None and written.count == len(void):
         return False
-    return bool(Total.of_events(void).rounding or written.unsettled or _at_stake(void, (), written))
+    gone = Total.of_events(void)
+    at_stake = _at_stake(gone, gone, EventTotal(event.plan for event in void).total(), written)
+    return bool(at_stake if written is None else gone.rounding or written.unsettled or at_stake)
 
 
-def change(void: Sequence[Event], others: Sequence[Event] | None, written: Total | None) -> Change:
+def change(void: Sequence[Event], others: Iterable[EventColumns] | None, written: Total | None) -> Change:
     """Take events out of a key and window.
 
-    ``others`` are those of its other events that Kafka still has, or None if they were not read. ``written`` is its
-    total, if it is closed and Kafka has its outputs.
+    ``others`` are those of its other events that Kafka still has, or None if they were not read. They are read once.
+    ``written`` is its total, if it is closed and Kafka has its outputs.
     """
     if written is not None and written.count == len(void):
         others = ()
-    plans = [*{id(event.plan): event.plan for event in (*void, *(others or ()))}.values()]
+    with_void, without_void = EventTotal(), EventTotal(event.plan for event in void)
+    for event in void:
+        with_void.add(EventColumns.of(event))
+    for events in others or ():
+        with_void.add(events)
+        without_void.add(events)
+    plans, both, staying = without_void.plans, with_void.total(), without_void.total()
     taken = Total.of_events(void, plans)
     less = Total.of_events((), plans).minus(taken)
+    at_stake = _at_stake(Total.of_events(void), both, staying, written)
     if written is None:
-        return Change(less, None, _at_stake(void, others or (), None))
+        return Change(less, None, at_stake)
     zeros = written.minus(written)
     if not taken.values:  # no event is left to name the sums, which a consumer expects
         less.sums = zeros.sums
@@ -56,24 +61,23 @@ def change(void: Sequence[Event], others: Sequence[Event] | None, written: Total
         written.unsettled,
         written.lower_bound,
     )
-    if others is not None and _adds_up(Total.of_events([*void, *others]), written):
+    if others is not None and _adds_up(both, written):
         # A sum of doubles is replaced, too: an output without a remainder may have lost the small values.
-        exact = {name: value for name, value in Total.of_events(others, plans).values.items() if name in values}
+        exact = {name: value for name, value in staying.values.items() if name in values}
         # Such a sum, or an unsettled measure, may have no event left.
         gone = (unsettled | written.rounding.keys()) - taken.values.keys()
         exact |= {name: zeros.values.get(name, None if KINDS[name[0]].is_mergeable else 0) for name in gone}
         values, unsettled, lower_bound = values | exact, unsettled.difference(exact), lower_bound.difference(exact)
     else:
-        unsettled |= _at_stake(void, others or (), written).intersection(values)
+        unsettled |= at_stake.intersection(values)
     marks = {"unsettled": unsettled, "lower_bound": lower_bound, "partial_measures": written.partial_measures}
     total = Total.of_values(written.count - len(void), values, is_partial=written.is_partial, **marks)
     return Change(less, total, unsettled)
 
 
-def _at_stake(void: Sequence[Event], others: Sequence[Event], written: Total | None) -> frozenset[Name]:
+def _at_stake(void: Total, with_void: Total, without_void: Total, written: Total | None) -> frozenset[Name]:
     """The measures that may owe their value to a void event."""
-    plans = {id(event.plan): event.plan for event in void}.values()
-    gone, both, staying = (Total.of_events(events, plans).values for events in (void, [*void, *others], others))
+    gone, both, staying = void.values, with_void.values, without_void.values
     stated = written.values if written else {}
 
     def may_be_written(name: Name) -> bool:

@@ -10,10 +10,10 @@ from pathlib import Path
 
 from surecount._util import text_files
 from surecount._util.wording import plural
-from surecount.answers.explain import records
-from surecount.answers.explain.collecting import Topics
 from surecount.cluster.kafka import topics
 from surecount.errors import SurecountError
+from surecount.fates.records import events
+from surecount.fates.records.topics import Topics
 from surecount.history.journal.entries import EventId, Origin
 from surecount.history.log import KafkaLog
 from surecount.model.config import Pipeline
@@ -137,7 +137,7 @@ def id_text(event_id: EventId) -> str:
 
 def origin_text(pipeline: Pipeline, origin: Origin) -> str:
     """An origin as ``--origin`` takes it."""
-    return records.origin_text(origin, with_pathway=len(_pathways_of(pipeline, origin.topic)) != 1)
+    return events.origin_text(origin, with_pathway=len(_pathways_of(pipeline, origin.topic)) != 1)
 
 
 def _text(part: object, field: Field, given: GivenId) -> str:

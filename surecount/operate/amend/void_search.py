@@ -8,12 +8,12 @@ from functools import partial
 
 import pyarrow as pa
 
-from surecount.answers.explain.accounts import is_untraced
-from surecount.answers.explain.trail import Found, Traced, Trail
+from surecount.answers.explain.trail import Found, Trail
 from surecount.engine.dedup.ids import of_fields
 from surecount.errors import SurecountError
 from surecount.fates.rejects.event_ids import EventIds, words
 from surecount.fates.rejects.origins import as_rejected
+from surecount.fates.table.queries import Traced, is_untraced
 from surecount.history.journal.entries import Cut, EventId, Origin, offsets
 from surecount.history.journal.log import Journal
 from surecount.history.kept import scan_kept

@@ -6,13 +6,15 @@ from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
-from itertools import groupby
+from itertools import chain, groupby
 
 from surecount._util.wording import plural
-from surecount.answers.explain.collecting import TooManyError
-from surecount.answers.explain.records import Position
-from surecount.answers.explain.trail import Event, Traced, Trail
+from surecount.answers.explain.trail import Trail
 from surecount.errors import SurecountError
+from surecount.fates.records.event_totals import EventColumns
+from surecount.fates.records.events import Event
+from surecount.fates.table.database import unpacked
+from surecount.fates.table.queries import Traced, event_columns
 from surecount.history.deletions.outputs import deleted_outputs
 from surecount.history.journal.entries import Cut, Origin, Recount, Span, Void
 from surecount.history.journal.log import Journal
@@ -28,6 +30,10 @@ from surecount.operate.amend.void_measures import Change
 
 _NEAR_MS = 3_600_000
 """Windows that are no further apart are traced in one pass."""
+_STAYING = """
+SELECT start_ms, end_ms, key, plan, time_ms, amounts FROM listed ANTI JOIN leaving USING (origin)
+WHERE counts(account) ORDER BY start_ms, end_ms, key, plan
+"""
 
 
 def span_of(cell: Cell) -> Span:
@@ -79,7 +85,6 @@ class Windows:
     cut: Cut
     trail: Trail
     on_progress: Callable[[int, int], object]
-    on_note: Callable[[str], object]
 
     def is_closed(self, end: int) -> bool:
         """Whether a window that ends then is certainly closed."""
@@ -106,8 +111,13 @@ class Windows:
                     )
                     raise SurecountError(what, "nothing was changed; `surecount audit` tells why", exit_code=1)
         traced = [cell for cell, events in void.items() if void_measures.needs_others(events, written.get(cell))]
-        others = self._events(traced, {(record.origin, record.position) for record in records})
-        return {cell: void_measures.change(void[cell], others.get(cell), written.get(cell)) for cell in sorted(void)}
+        changes = {
+            cell: void_measures.change(void[cell], others, written.get(cell))
+            for cell, others in self._events(traced, [record.origin for record in records])
+        }
+        for cell in void.keys() - changes.keys():
+            changes[cell] = void_measures.change(void[cell], None, written.get(cell))
+        return dict(sorted(changes.items()))
 
     def settled(self) -> tuple[dict[Cell, Change], list[Span]]:
         """Put right the unsettled keys of closed windows. Also returns the journal's windows that are settled then."""
@@ -122,37 +132,36 @@ class Windows:
         }
         is_whole = self._whole()
         written = {cell: total for cell, total in written.items() if is_whole(cell.start, cell.end)}
-        events = self._events(written)
-        changes = {cell: void_measures.change((), events[cell], total) for cell, total in written.items()}
+        changes = {cell: void_measures.change((), events, written[cell]) for cell, events in self._events(written)}
         stuck = [cell for cell, change in changes.items() if change.unsettled]
         done = [
             span
             for span in due
             if is_whole(span.begin, span.end) and not any(span.has(cell.aggregate, cell.start) for cell in stuck)
         ]
-        return {cell: change for cell, change in changes.items() if not change.unsettled}, done
+        return {cell: changes[cell] for cell in written if not changes[cell].unsettled}, done
 
     def _whole(self) -> Callable[[int, int], bool]:
         """Make a function that tells whether Kafka has all outputs of a window. Call it after they are read."""
         return deleted_outputs(self.pipeline, self.cut, self.journal, self.history).is_whole
 
-    def _events(self, cells: Iterable[Cell], void: Collection[tuple[Origin, Position]] = ()) -> dict[Cell, list[Event]]:
-        """The events that count in some cells, without those of the records with these origins and positions."""
-        found: dict[Cell, list[Event]] = {cell: [] for cell in sorted(cells)}
-        apart = {origin for origin, _ in void}
-        for near in _groups(found):
-            keys = {tuple(parse(cell.key).values()) for cell in near}
-            try:
-                proof = self.trail.of_windows(near[0].aggregate, near[0].start, near[-1].start + 1, keys, apart)
-            except TooManyError as error:  # the counts and sums can be subtracted all the same
-                self.on_note(f"{near[0]}: {error.message}, so only `surecount recount` can settle it")
-                continue
-            wanted = {*near}
-            for record in proof.bundled:
-                for event in record.counted if (record.origin, record.position) not in void else ():
-                    if (cell := _cell(event)) in wanted:
-                        found[cell].append(event)
-        return found
+    def _events(
+        self, cells: Iterable[Cell], void: Collection[Origin] = ()
+    ) -> Iterator[tuple[Cell, Iterable[EventColumns]]]:
+        """Each cell with the events that count in it, but for those of some origins. Read them before the next cell."""
+        for near in _groups(sorted(cells)):
+            keys, left = {tuple(parse(cell.key).values()) for cell in near}, {*near}
+            with self.trail.of_windows(near[0].aggregate, near[0].start, near[-1].start + 1, keys).table as table:
+                table.database.run("CREATE TABLE leaving (origin BIGINT)")
+                table.database.append("leaving", ((table.places.of_origin(origin),) for origin in void))
+                for (start, end, key), runs in groupby(table.database.runs(_STAYING, 4), lambda run: run[0][:3]):
+                    parts = (event_columns(table.plans[head[3]], rows) for head, rows in runs)
+                    first = next(parts)
+                    cell = _cell(Event(first.plan.name, first.plan, unpacked(key), start, end, first.times[0], {}))
+                    if cell in left:
+                        left.remove(cell)
+                        yield cell, chain([first], parts)
+            yield from ((cell, ()) for cell in left)
 
 
 def _groups(cells: Iterable[Cell]) -> Iterator[list[Cell]]:

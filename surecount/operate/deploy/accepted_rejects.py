@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from dataclasses import dataclass, field
 
-from surecount.answers.explain.batches import Batch
-from surecount.answers.explain.engine_judge import EngineJudge
-from surecount.answers.explain.records import Event
 from surecount.audit.records.rules import Envelope
+from surecount.fates.records.batches import Batch
+from surecount.fates.records.engine_judge import EngineJudge
+from surecount.fates.records.events import Event
 from surecount.fates.rejects.duplicates import parts
 from surecount.fates.rejects.event_ids import replayed_ms
 from surecount.fates.rejects.open_items import OpenItems, Selection

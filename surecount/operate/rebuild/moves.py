@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import closing, suppress
 
-from surecount.answers.explain.collecting import Topics
 from surecount.cluster.flink.code import users_code
 from surecount.cluster.kafka import topics
 from surecount.cluster.kafka.patterns import resolved
+from surecount.fates.records.topics import Topics
 from surecount.fates.rejects.covered import Dismissals
 from surecount.history.evidence.doubts import Doubt
 from surecount.history.evidence.left_alone import left_spans

@@ -8,15 +8,15 @@ from dataclasses import replace
 from functools import cached_property, partial
 from typing import Any
 
-from surecount.answers.explain.batches import Batch
-from surecount.answers.explain.engine_judge import EngineJudge
-from surecount.answers.explain.prefilter import needles_of_ids
-from surecount.answers.explain.records import Verdict
 from surecount.audit.outputs.contents import envelope_size, headers_of
 from surecount.audit.records.rules import Envelope
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.flink.run_ledger import Run
 from surecount.errors import SurecountError
+from surecount.fates.records.batches import Batch
+from surecount.fates.records.engine_judge import EngineJudge
+from surecount.fates.records.events import Verdict
+from surecount.fates.records.prefilter import needles_of_ids
 from surecount.fates.rejects.event_ids import EventIds, of_texts
 from surecount.fates.rejects.origins import as_rejected
 from surecount.history.generations import runs_of

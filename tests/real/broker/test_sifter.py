@@ -10,13 +10,13 @@ from confluent_kafka import Producer
 from confluent_kafka import TopicPartition as ClientPartition
 from confluent_kafka.admin import AdminClient
 
-from surecount.answers.explain.collecting import Topics
 from surecount.answers.explain.reading import Moment, Reading
 from surecount.cluster.kafka import clients
 from surecount.cluster.kafka.admin import Admin
 from surecount.cluster.kafka.reader import DeletedError
 from surecount.cluster.kafka.settings import Topic
 from surecount.cluster.kafka.sifter import Sifter
+from surecount.fates.records.topics import Topics
 from surecount.history.journal.log import Journal
 from tests.support.results import pipeline_of
 

@@ -10,10 +10,10 @@ from typing import NamedTuple
 
 from confluent_kafka import Message
 
-from surecount.answers.explain.engine_judge import EngineJudge
 from surecount.cluster.kafka.alignment import Run
 from surecount.cluster.kafka.partition import TopicPartition
 from surecount.cluster.kafka.reader import offset_of
+from surecount.fates.records.engine_judge import EngineJudge
 from surecount.history import run_code
 from surecount.history.earlier_ids import pipeline_of_recount
 from surecount.history.journal.entries import Recount, Span, offsets

@@ -14,14 +14,14 @@ from typing import IO, NamedTuple
 import numpy as np
 from confluent_kafka import Message
 
-from surecount.answers.explain.batches import Batch
-from surecount.answers.explain.collecting import Topics, batch_of
-from surecount.answers.explain.engine_judge import EngineJudge
-from surecount.answers.explain.records import origin_text
 from surecount.cluster.kafka.alignment import Run
 from surecount.cluster.kafka.ranges import Ranges
 from surecount.engine.decoding.columns import Bools, Int64s
 from surecount.engine.windowing import window_bounds
+from surecount.fates.records.batches import Batch
+from surecount.fates.records.engine_judge import EngineJudge
+from surecount.fates.records.events import origin_text
+from surecount.fates.records.topics import Topics, batch_of
 from surecount.fates.rejects.covered import Dismissals
 from surecount.fates.rejects.origins import as_rejected
 from surecount.fates.rejects.reading import Reject

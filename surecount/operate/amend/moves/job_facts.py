@@ -8,10 +8,10 @@ from typing import NamedTuple
 import numpy as np
 from confluent_kafka import Message
 
-from surecount.answers.explain.collecting import Topics
 from surecount.cluster.kafka.partition import TopicPartition
 from surecount.cluster.kafka.reader import offset_of
 from surecount.engine.decoding.columns import Bools
+from surecount.fates.records.topics import Topics
 from surecount.fates.rejects.reading import Reject
 from surecount.history.dropped import DIFFERING, DUPLICATE, TOO_OLD
 from surecount.history.kept import CommittedFates

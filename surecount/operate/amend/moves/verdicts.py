@@ -8,9 +8,9 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
-from surecount.answers.explain.batches import Batch
-from surecount.answers.explain.engine_judge import EngineJudge
 from surecount.engine.decoding.columns import Bools, Int64s
+from surecount.fates.records.batches import Batch
+from surecount.fates.records.engine_judge import EngineJudge
 from surecount.history.journal.entries import Span
 from surecount.model.spec import Field
 

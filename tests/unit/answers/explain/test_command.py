@@ -10,9 +10,9 @@ import pytest
 from typer.testing import CliRunner
 
 from surecount.answers.explain.answer import describe
-from surecount.answers.explain.records import Question
 from surecount.cli import explain as command
 from surecount.cli.main import app
+from surecount.fates.records.events import Question
 from tests.unit.answers.explain.world import HOUR, T0, World
 
 

@@ -8,13 +8,14 @@ import random
 import pytest
 
 from surecount import Retry
-from surecount.answers.explain.batches import Batch
-from surecount.answers.explain.engine_judge import EngineJudge
-from surecount.answers.explain.judging import Judge
-from surecount.answers.explain.records import Question
+from surecount.answers.explain.answer import describe
 from surecount.audit.records.rules import Envelope
 from surecount.cluster.kafka.reader import NoAnswerError
 from surecount.engine.decoding.decode import Decoder
+from surecount.fates.records.batches import Batch
+from surecount.fates.records.engine_judge import EngineJudge
+from surecount.fates.records.events import Question
+from surecount.fates.records.judging import Judge
 from tests.support import order_schemas, records
 from tests.support.examples import few_cases, full_suite_only
 from tests.support.known_schemas import REGISTRY, know, order_schema
@@ -93,10 +94,8 @@ def test_on_keys_and_headers_and_months_of_a_zone():
 def test_on_a_history_with_voids_and_recounts(ids):
     def traced(judge):
         with world.trail(judge=judge) as trail:
-            proof = trail.of_windows("usage", T0, T0 + 14 * HOUR)
-        return proof.verdict, [
-            (one.origin, described(one.events), [e.account for e in one.events]) for one in proof.records()
-        ]
+            question = Question("usage", T0, T0 + 14 * HOUR)
+            return describe(world.pipeline, question, trail.of_question(question))
 
     world = eventful(1, ids=ids)
     assert traced(EngineJudge) == traced(Judge)

@@ -14,10 +14,10 @@ import pytest
 from confluent_kafka import Message
 
 from surecount.answers.explain.answer import key_of, plan_of
-from surecount.answers.explain.prefilter import needles
 from surecount.answers.explain.search import Search, Steps, merged, size, split, turns, without
 from surecount.cluster.kafka.needles import sift
 from surecount.errors import SurecountError
+from surecount.fates.records.prefilter import needles
 from surecount.operate.lifecycle.explaining import Request, explained
 from tests.support.examples import full_suite_only
 from tests.unit.answers.explain.world import HOUR, NOW, T0, World, pipeline

@@ -7,9 +7,11 @@ from typing import Any
 
 import pytest
 
-from surecount.answers.explain.records import Gap
+from surecount.answers.explain.answer import describe
+from surecount.answers.explain.reading import Gap
 from surecount.answers.explain.trail import Trail
 from surecount.errors import DeniedError
+from surecount.fates.records.events import Question
 from surecount.history.journal.entries import Origin
 from surecount.history.journal.log import Journal
 from surecount.history.versions import ConfigVersion, Past
@@ -221,7 +223,8 @@ def test_records_are_judged_by_the_configuration_of_their_run() -> None:
     world.sent[0].account, world.sent[1].account = "correction", "filtered"
     world.recount(T0, T0 + HOUR)
     proof = world.trail(history=history).of_windows("usage", T0, T0 + 1)
-    assert [(event.account, event.detail) for record in proof.records() for event in record.events] == [
+    records = describe(world.pipeline, Question("usage", T0, T0 + 1), proof)["records"]
+    assert [(record["account"], record["detail"]) for record in records] == [
         ("correction", "taken in by recount-1: why"),
         ("filtered", "taken out by recount-1: why"),
     ]

@@ -11,13 +11,13 @@ from typing import Any
 from confluent_kafka import Message
 
 from surecount.answers.explain.answer import describe
-from surecount.answers.explain.records import Question
 from surecount.answers.explain.search import Steps
 from surecount.answers.explain.trail import Trail
 from surecount.audit.records.times import format_rfc3339
 from surecount.cluster.kafka.alignment import Run
 from surecount.cluster.kafka.partition import TopicPartition
 from surecount.cluster.kafka.ranges import Ranges
+from surecount.fates.records.events import Question
 from surecount.history.journal.entries import Cut, Entry, Origin, Recount, Span, Taken, Void, positions
 from surecount.history.journal.log import Journal
 from surecount.history.log import SAMPLE

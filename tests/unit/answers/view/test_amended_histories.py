@@ -14,10 +14,11 @@ from typing import Any
 import pytest
 
 from surecount.answers.explain.answer import describe
-from surecount.answers.explain.records import Question
 from surecount.answers.explain.trail import Trail
 from surecount.answers.view.period_source import opened
 from surecount.audit.records.plans import plan
+from surecount.fates.records.event_totals import EventColumns
+from surecount.fates.records.events import Question
 from surecount.history.outputs.parsing import to_json
 from surecount.history.periods.rows import dumps, fitted, loads
 from surecount.history.versions import Past
@@ -47,14 +48,14 @@ class AmendedJob(JournaledJob):
     def _event(self, sent: Sent) -> Any:
         [its] = plan(billing(**{**self.rules, "measures": sent.measures}).aggregate_spec())
         values = sent.event | {"price": int(Decimal(sent.event["price"]) * 100)}
-        return SimpleNamespace(plan=its, time=sent.event["ts"], values=values, alike=None)
+        return SimpleNamespace(plan=its, time=sent.event["ts"], values=values)
 
     def _adjust_to_void(self, window: Window, taken: Sequence[Sent], adjustments: Adjustments, **_: Any) -> None:
         both, is_open = self._counting(window), window[0] >= self.closed_until
         void, others = ([self._event(one) for one in both if (one in taken) is wanted] for wanted in (True, False))
         written = None if is_open else self.merged()[window].total
         is_read = not void or void_measures.needs_others(void, written)
-        change = void_measures.change(void, others if is_read else None, written)
+        change = void_measures.change(void, map(EventColumns.of, others) if is_read else None, written)
         assert is_open or not change.unsettled
         adjustments.add(
             cell_of(window), change.difference, total=change.total, is_open=is_open, unsettled=change.unsettled

@@ -72,7 +72,6 @@ def test_errors_say_what_to_do(monkeypatch: pytest.MonkeyPatch) -> None:
         (RefusedError("User:view lacks Read on topic in"), 403, "the role explain"),
         (NoBrokerError("no broker answers"), 503, "the records are in Kafka"),
         (explaining.TooSlowError("slow"), 503, "within 20 s"),
-        (explaining.TooManyError(), 400, "ask for one key"),
     ]
     with served(shop({})) as url:
         for error, status, text in cases:

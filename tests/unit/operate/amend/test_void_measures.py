@@ -12,9 +12,11 @@ import pytest
 
 from surecount.audit.records.plans import AggregatePlan
 from surecount.engine.fields.times import to_rfc3339
+from surecount.fates.records.event_totals import EventColumns
 from surecount.history.outputs.totals import Total
 from surecount.model.spec import Field, Measure
-from surecount.operate.amend.void_measures import change, needs_others
+from surecount.operate.amend import void_measures
+from surecount.operate.amend.void_measures import needs_others
 from tests.support.examples import full_suite_only
 from tests.support.remainders import left_out
 
@@ -29,7 +31,11 @@ HARD = [("min", "n"), ("max", "price"), ("latest", "price"), ("distinct", "n")]
 
 
 def event(time: int = 0, plan: AggregatePlan = PLAN, **values: Any) -> Any:
-    return SimpleNamespace(plan=plan, time=time, values=values, alike=None)
+    return SimpleNamespace(plan=plan, time=time, values=values)
+
+
+def change(void: Any, others: Any, written: Total | None) -> void_measures.Change:
+    return void_measures.change(void, None if others is None else map(EventColumns.of, others), written)
 
 
 def drawn(rng: random.Random) -> Any:

@@ -13,10 +13,10 @@ from typing import Any
 
 import orjson
 
-from surecount.answers.explain.records import Question
 from surecount.audit.records.rules import Envelope
 from surecount.cluster.kafka.needles import Needle, Needles
 from surecount.engine.decoding import cloudevents
+from surecount.fates.records.events import Question
 from surecount.history.journal.entries import EventId
 from surecount.model.spec import CloudEvents, Field, Spec
 

@@ -2,32 +2,34 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Hashable, Iterator
+from collections.abc import Collection, Iterator
 from dataclasses import replace
 from functools import cached_property
-from itertools import repeat
 from typing import Any, NamedTuple
 
 import numpy as np
 
-from surecount.answers.explain.batches import Batch, RecordReader
-from surecount.answers.explain.records import Event, Question, Verdict
-from surecount.answers.explain.shelf import Column, compact
 from surecount.audit.records import plans
 from surecount.audit.records.judged import Judged
 from surecount.audit.records.plans import AggregatePlan, Key
 from surecount.audit.records.truth import Truth
-from surecount.audit.records.wide_ints import Ints, Mask
+from surecount.audit.records.wide_ints import Ints
 from surecount.audit.records.windows import windows_of
+from surecount.fates.records.batches import Batch, RecordReader
+from surecount.fates.records.events import Event, Question, Verdict
 from surecount.history.journal.entries import EventId
 from surecount.model.config import Pipeline
 from surecount.model.spec import FOREVER, Aggregate, Spec
 
 
-class _Placed(NamedTuple):
-    """The events of an aggregate by columns. ``records`` has the number of the record of each."""
+class PlacedEvents(NamedTuple):
+    """The events of an aggregate by columns. ``records`` has the number of the record of each.
+
+    If they do not count, they have no ``values``, and only show where their records would belong.
+    """
 
     plan: AggregatePlan
+    counts: bool
     records: Ints
     keys: list[Key]
     starts: Ints
@@ -41,47 +43,6 @@ class _Placed(NamedTuple):
         for at, (key, record, start, end, time) in enumerate(zip(self.keys, *columns, strict=True)):
             values = {name: column[at] for name, column in self.values.items()}
             yield record, Event(self.plan.name, self.plan, key, start, end, time, values)
-
-
-class Form(NamedTuple):
-    """A verdict with at most one event, but without its id, time and values.
-
-    ``window`` is the event's key, start and end. It ``counts``, or else it is near.
-    """
-
-    judge: Judge
-    aggregate: str
-    reason: str | None
-    is_accepted: bool
-    has_id: bool
-    counts: bool
-    window: tuple[Key, int, int] | None
-
-    @property
-    def measured(self) -> list[str]:
-        """The fields of which its event has values."""
-        return [one.field.name for one in self.judge.plans[self.aggregate].measures] if self.counts else []
-
-    def verdict(self, time: int, values: dict[str, Any], event_id: EventId | None) -> Verdict:
-        """The verdict on one record."""
-        verdict = Verdict([], [], self.reason, self.is_accepted, event_id)
-        if self.window is not None:
-            event = Event(self.aggregate, self.judge.plans[self.aggregate], *self.window, time, values)
-            (verdict.events if self.counts else verdict.near).append(event)
-        return verdict
-
-
-class VerdictColumns(NamedTuple):
-    """The verdicts on records, for one aggregate. They do not hold for a record that ``has_several`` events.
-
-    ``forms`` are plain tuples with the members of :class:`Form`, which are many times faster to make.
-    """
-
-    forms: list[tuple[Hashable, ...]]
-    ids: list[EventId | None]
-    times: Ints
-    values: dict[str, Column]
-    has_several: Mask
 
 
 class Judge:
@@ -164,35 +125,18 @@ class Judge:
         judged = batch.judged(self.truth)
         accepted, ids = judged.accepted.tolist(), self.ids(batch, judged)
         verdicts = [Verdict([], [], judged.rejected.get(row), accepted[row], ids[row]) for row in range(len(ids))]
-        for plan in (plan for name, plan in self.plans.items() if aggregates is None or name in aggregates):
-            for row, event in self._placed(judged, plan, plan.number, with_values=True).events():
-                verdicts[row].events.append(event)
-            for row, event in near.events() if (near := self._near(batch, plan)) else ():
-                verdicts[row].near.append(event)
+        for placed in self.placed(batch, aggregates):
+            for row, event in placed.events():
+                (verdicts[row].events if placed.counts else verdicts[row].near).append(event)
         return verdicts
 
-    def columns(self, batch: Batch, aggregate: str) -> VerdictColumns:
-        """What :meth:`verdicts` gives for one aggregate, by columns."""
-        judged, size = batch.judged(self.truth), len(batch.values)
-        ids = self.ids(batch, judged)
-        times, events, counts = np.zeros(size, np.int64), np.zeros(size, np.int64), np.zeros(size, bool)
-        windows = np.full(size, None, object)
-        values: dict[str, Column] = {}
-        if (plan := self.plans.get(aggregate)) is not None:
-            counted = self._placed(judged, plan, plan.number, with_values=True)
-            counts[counted.records] = True
-            for placed in filter(None, (counted, self._near(batch, plan))):
-                events += np.bincount(placed.records, minlength=size)
-                times[placed.records] = placed.times
-                each = zip(placed.keys, placed.starts.tolist(), placed.ends.tolist(), strict=True)
-                windows[placed.records] = np.fromiter(each, object, len(placed.keys))
-            for name, column in counted.values.items() if len(counted.records) else ():
-                exact = compact(column)
-                values[name] = np.zeros(size, exact.dtype)
-                values[name][counted.records] = exact
-        reasons, have_ids = map(judged.rejected.get, range(size)), map(bool, ids)
-        members = reasons, judged.accepted.tolist(), have_ids, counts.tolist(), windows.tolist()
-        return VerdictColumns([*zip(repeat(self), repeat(aggregate), *members)], ids, times, values, events > 1)
+    def placed(self, batch: Batch, aggregates: Collection[str] | None) -> Iterator[PlacedEvents]:
+        """The events of some aggregates, or of all, whether they count or not."""
+        for name, plan in self.plans.items():
+            if aggregates is None or name in aggregates:
+                yield self._placed(batch.judged(self.truth), plan, plan.number, with_values=True)
+                if (near := self._near(batch, plan)) is not None:
+                    yield near
 
     def events(self, batch: Batch, aggregates: Collection[str]) -> Iterator[tuple[int, Event]]:
         """The events that count in some aggregates, each with the number of its record."""
@@ -212,7 +156,7 @@ class Judge:
                 chosen = [row for row in chosen if column[row] in allowed]
         return chosen if judged.events is None else judged.of_events[chosen].tolist()
 
-    def _near(self, batch: Batch, plan: AggregatePlan) -> _Placed | None:
+    def _near(self, batch: Batch, plan: AggregatePlan) -> PlacedEvents | None:
         """Where the records belong that do not count in an aggregate. None if all count."""
         rest = np.flatnonzero(~batch.judged(self.truth).wanted[plan.number])
         if not len(rest):
@@ -220,7 +164,7 @@ class Judge:
         placed = self._placed(batch.only(rest.tolist()).judged(self._keys(plan.name)), plan, 0, with_values=False)
         return placed._replace(records=rest[placed.records])
 
-    def _placed(self, judged: Judged, plan: AggregatePlan, number: int, *, with_values: bool) -> _Placed:
+    def _placed(self, judged: Judged, plan: AggregatePlan, number: int, *, with_values: bool) -> PlacedEvents:
         """The events that count in an aggregate."""
         counted = judged.counted
         rows = np.flatnonzero(counted.wanted[number])
@@ -229,7 +173,7 @@ class Judge:
         records = rows if judged.events is None else judged.of_events[rows]
         keys = [*zip(*(counted.column(number, key) for key in plan.keys), strict=True)] or [()] * len(rows)
         values = {one.field.name: counted.column(number, one.field) for one in plan.measures} if with_values else {}
-        return _Placed(plan, records, keys, starts, ends, times, values)
+        return PlacedEvents(plan, with_values, records, keys, starts, ends, times, values)
 
 
 def _ids_of(judged: Judged, spec: Spec) -> list[EventId | None]:

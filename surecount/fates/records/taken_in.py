@@ -7,13 +7,14 @@ from itertools import compress
 
 import numpy as np
 
-from surecount.answers.explain.batches import Batch
-from surecount.answers.explain.collecting import Collector, Judges, Topics
-from surecount.answers.explain.engine_judge import EngineJudge
-from surecount.answers.explain.judging import Judge
 from surecount.cluster.kafka.partition import TopicPartition
 from surecount.cluster.kafka.ranges import Ranges
 from surecount.cluster.kafka.reader import offset_of
+from surecount.fates.records.batches import Batch
+from surecount.fates.records.engine_judge import EngineJudge
+from surecount.fates.records.judges import Judges
+from surecount.fates.records.judging import Judge
+from surecount.fates.records.topics import Topics
 from surecount.history.dropped import Int64s
 from surecount.history.journal.entries import EventId, Span
 from surecount.history.log import KafkaLog
@@ -34,11 +35,11 @@ def taken_in(
     """
     versions, spec = history[pipeline.reading_job.short_name].versions, pipeline.spec()
     judges, present, engine = Judges(pipeline, history), Judge(pipeline, spec), EngineJudge(pipeline, spec)
-    collector = Collector(Topics(pipeline), judges, (), None)
+    topics = Topics(pipeline)
     ranges = {at: (begin, min(end, versions[-1].begin.get(at, 0))) for at, (begin, end) in raw.items()}
     for runs in KafkaLog(pipeline.kafka).scan(ranges, on_progress):
         for number, part in (pair for run in runs for pair in judges.first_at.split(run)):
-            batch = collector.batch(part.messages)
+            batch = judges.batch(topics, part.messages)
             was_refused = ~batch.judged(judges.first[number].truth).accepted
             if was_refused.any():
                 batch = batch.only(np.flatnonzero(was_refused).tolist())
@@ -52,7 +53,7 @@ def refused_earlier(
     """Yield the offsets of the records that other rules than the present ones have filtered or rejected."""
     versions = history[pipeline.reading_job.short_name].versions
     judges, engines = Judges(pipeline, history), Judges(pipeline, history, EngineJudge)
-    collector = Collector(Topics(pipeline), judges, (), None)
+    topics = Topics(pipeline)
     if judges.first[-1].spec == pipeline.spec():
         raw = {at: (begin, min(end, versions[-1].begin.get(at, 0))) for at, (begin, end) in raw.items()}
     for runs in KafkaLog(pipeline.kafka).scan(raw, on_progress):
@@ -60,7 +61,7 @@ def refused_earlier(
             refused = messages
             for judge in (judges.first[number], engines.first[number]):
                 if refused:
-                    refused = [*compress(refused, ~collector.batch(refused).judged(judge.truth).accepted)]
+                    refused = [*compress(refused, ~judges.batch(topics, refused).judged(judge.truth).accepted)]
             yield at, np.array([*map(offset_of, refused)], np.int64)
 
 

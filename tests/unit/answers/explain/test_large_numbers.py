@@ -1,4 +1,4 @@
-"""Records that are alike are booked as one. That changes no answer, and keeps a large number cheap."""
+"""A number with many records is explained by columns, and on disk."""
 
 from __future__ import annotations
 
@@ -7,15 +7,13 @@ import tracemalloc
 
 import pytest
 
-from surecount.answers.explain.accounts import Accountant
 from surecount.answers.explain.answer import describe
-from surecount.answers.explain.collecting import TooManyError
-from surecount.answers.explain.engine_judge import EngineJudge
-from surecount.answers.explain.judging import Judge
-from surecount.answers.explain.records import Question
 from surecount.answers.explain.search import Steps
 from surecount.answers.explain.trail import Trail
 from surecount.engine.decoding import verdicts
+from surecount.fates.records.engine_judge import EngineJudge
+from surecount.fates.records.events import Event, Question
+from surecount.fates.records.judging import Judge
 from surecount.history.journal.log import Journal
 from tests.support.examples import few_cases, full_suite_only
 from tests.unit.answers.explain.world import HOUR, T0, World, measured, pipeline
@@ -48,28 +46,6 @@ def drawn(seed: int) -> World:
     if rng.random() < 0.3:
         del world.log.records[rng.choice(inputs)][-rng.randrange(1, 50) :]
     return world
-
-
-def answers(world: World, seed: int) -> list[object]:
-    rng, found = random.Random(seed), []
-    for begin, hours in ((0, HOURS), (rng.randrange(HOURS), 1), (HOURS - 2, 2)):
-        allowed = rng.choice([{}, {"customer": frozenset("a")}])
-        question = Question("usage", T0 + begin * HOUR, T0 + (begin + hours) * HOUR, allowed)
-        proof = world.trail().of_question(question)
-        found += [describe(world.pipeline, question, proof, limit=limit) for limit in (None, 0, 13)]
-        found += [(record.position, record.timestamp) for record in proof.records()]
-    return found
-
-
-@full_suite_only
-@pytest.mark.parametrize("seed", range(6))
-def test_bundles_change_no_answer(seed, monkeypatch):
-    monkeypatch.setattr("surecount.answers.explain.listing._SMALLEST_PART", 7)
-    world = drawn(seed)
-    assert any(record.bundle for record in world.trail().of_windows("usage", T0, T0 + HOURS * HOUR).bundled)
-    bundled = answers(world, seed)
-    monkeypatch.setattr("surecount.answers.explain.bundling._FEWEST", 10**9)
-    assert bundled == answers(world, seed)
 
 
 def test_pages_of_chosen_records_are_those_of_the_whole_list():
@@ -126,17 +102,17 @@ def test_the_records_of_a_large_number_are_not_handled_one_by_one(ids, judge, mo
         monkeypatch.setattr(owner, name, lambda *given: calls.append(name) or function(*given))
 
     calls, world = [], large(3_000, ids=ids)
-    counted(Accountant, "_by_jobs")
+    counted(Event, "__init__")
     counted(verdicts, "verdict")
     answer = explained(world, judge)
     assert answer["listed"] == answer["written"] == measured(world.counted(("a", T0)))
     assert answer["accounts"] == {"result": 2_399, "correction": 3, "filtered": 600, "voided": 1}
-    assert 0 < len(calls) < 30
+    assert len(calls) < 30
 
 
 @pytest.mark.release
 @full_suite_only
-def test_a_record_takes_little_memory(monkeypatch):
+def test_further_records_take_no_memory(monkeypatch):
     def peak_bytes(world):
         tracemalloc.start()
         try:
@@ -151,19 +127,15 @@ def test_a_record_takes_little_memory(monkeypatch):
                 yield from read({at: (first, min(end, first + 500))})
 
     monkeypatch.setattr("surecount.answers.explain.reading._GATHERED", 500)
+    monkeypatch.setattr("surecount.fates.table.database._WAITING_ROWS", 500)
     peaks = []
     for world in (large(count, ids=False) for count in (2_000, 2_000, 10_000)):  # the first one loads modules
         read, world.log.read = world.log.read, in_runs
         peaks.append(peak_bytes(world))
-    assert (peaks[2] - peaks[1]) / 8_000 < 300
+    assert (peaks[2] - peaks[1]) / 8_000 < 20
 
 
-@pytest.mark.parametrize("ids", [False, True])
-def test_the_limit_is_on_origins_whether_they_are_bundled_or_not(ids, monkeypatch):
-    world = large(100, ids=ids)
-    world.send(0, id="bad", customer="a", amount=None, ts=T0)
-    monkeypatch.setattr("surecount.answers.explain.collecting.MAX_RECORDS", 104)
-    assert explained(world)["verdict"] == "adds_up"
-    monkeypatch.setattr("surecount.answers.explain.collecting.MAX_RECORDS", 103)
-    with pytest.raises(TooManyError):
-        explained(world)
+def test_of_too_many_late_records_it_is_not_told_which_they_are(monkeypatch):
+    monkeypatch.setattr("surecount.answers.explain.lateness.MOST_LATE", 2)
+    answer = explained(large(10, ids=False))
+    assert (answer["verdict"], answer["accounts"]) == ("adds_up", {"counted": 10, "filtered": 2, "voided": 1})

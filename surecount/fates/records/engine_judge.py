@@ -8,10 +8,6 @@ from typing import Any
 import numpy as np
 import pyarrow as pa
 
-from surecount.answers.explain import prefilter
-from surecount.answers.explain.batches import Batch
-from surecount.answers.explain.judging import Judge
-from surecount.answers.explain.records import Question
 from surecount.audit.records.judged import Judged
 from surecount.audit.records.plans import AggregatePlan
 from surecount.audit.records.rules import Envelope
@@ -23,6 +19,10 @@ from surecount.engine.fields.arrow_columns import WIDE, to_list
 from surecount.engine.fields.envelopes import Envelopes
 from surecount.engine.fields.scanning import scan
 from surecount.engine.windowing import window_bounds
+from surecount.fates.records import prefilter
+from surecount.fates.records.batches import Batch
+from surecount.fates.records.events import Question
+from surecount.fates.records.judging import Judge
 from surecount.history.journal.entries import EventId
 from surecount.model.spec import Spec
 
