@@ -21,10 +21,12 @@ from typing import TYPE_CHECKING, Any, Literal
 from surecount.errors import SurecountError
 
 if TYPE_CHECKING:
+    from contextlib import AbstractContextManager
+
     from surecount.answers.outbox.items import OutboxItem
     from surecount.answers.view.answers import Answer
     from surecount.audit.books.report import Report
-    from surecount.fates.rejects.open_items import Item, Selection
+    from surecount.fates.rejects.table import RejectTable, Selection
     from surecount.feed.send.send import Summary
     from surecount.history.periods.statement import Checked
     from surecount.model import config
@@ -267,9 +269,8 @@ class Client:
 
         if limit is not None and limit < 1:
             raise SurecountError(f"limit = {limit}: out of range", "choose 1 or more")
-        _, items = self._reject_items(reason, since, until)
-        shown = (item for item in items if with_settled or item.is_open)
-        return [listing.to_dict(item) for item in listing.newest(shown, limit)]
+        with self._selected_rejects(reason, since, until) as rejects:
+            return [listing.to_dict(item) for item in listing.newest(rejects, limit, with_settled=with_settled)]
 
     def count_rejects(
         self,
@@ -282,8 +283,8 @@ class Client:
         """Count the open rejects by reason, or by the field ``by``. Records without that field are under None."""
         from surecount.fates.rejects import listing
 
-        pipeline, items = self._reject_items((), since, until)
-        counts = listing.count(pipeline, items, with_settled=with_settled, by=by)
+        with self._selected_rejects((), since, until) as rejects:
+            counts = listing.count(rejects, with_settled=with_settled, by=by)
         numbers: dict[str | None, int] = {}
         for (reason, value, *_), number in counts.shown.items():
             key = reason if by is None else value
@@ -681,21 +682,21 @@ class Client:
     def _reject_selection(
         self, reason: str | Collection[str], since: str | datetime | None, until: str | datetime | None
     ) -> Selection:
-        from surecount.fates.rejects.open_items import Selection
+        from surecount.fates.rejects.table import Selection
         from surecount.history.periods.bounds import optional_range
 
         between = optional_range(self._opened, _optional_text(since), _optional_text(until), None)
         return Selection.of(between, _names(reason))
 
-    def _reject_items(
+    def _selected_rejects(
         self, reason: str | Collection[str], since: str | datetime | None, until: str | datetime | None
-    ) -> tuple[config.Pipeline, Iterator[Item]]:
-        from surecount.fates.rejects.listing import items_of
+    ) -> AbstractContextManager[RejectTable | None]:
+        from surecount.fates.rejects.listing import selected
         from surecount.operate.lifecycle.clusters import with_counted_past
 
         selection = self._reject_selection(reason, since, until)
         pipeline, past = with_counted_past(self._current(), self._directory, self._flink)
-        return pipeline, items_of(pipeline, selection, past, self._on_note)
+        return selected(pipeline, selection, past, self._on_note)
 
     def _current(self) -> config.Pipeline:
         from surecount.operate.lifecycle.clusters import current_pipeline

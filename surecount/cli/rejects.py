@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import sys
 from collections.abc import Iterator
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from enum import StrEnum
 from pathlib import Path
 from typing import Annotated
@@ -38,7 +38,7 @@ from surecount.fates.rejects import dismiss as dismissing
 from surecount.fates.rejects import listing, reading
 from surecount.fates.rejects import replay as replaying
 from surecount.fates.rejects.field_texts import documents_of
-from surecount.fates.rejects.open_items import Item, Selection
+from surecount.fates.rejects.table import RejectTable, Selection
 from surecount.history.journal.entries import Dismiss
 from surecount.history.periods.bounds import optional_range
 from surecount.model import config
@@ -95,10 +95,10 @@ def list_(
     Avro, Protobuf and JSON Schema values are shown as JSON if they can be decoded; with --json, in the field decoded.
     """
     loaded = followed(_load(pipeline, directory, flink))
-    items = _items(loaded, _selection(loaded, since, until, reason), directory, flink)
     if limit is None and not as_json:
         limit = _LISTED
-    found = listing.newest((item for item in items if with_settled or item.is_open), limit)
+    with _selected(loaded, _selection(loaded, since, until, reason), directory, flink) as rejects:
+        found = listing.newest(rejects, limit, with_settled=with_settled)
     documents = _documents(loaded, [item.reject for item in found])
     if as_json:
         for item, document in zip(found, documents, strict=True):
@@ -125,10 +125,13 @@ def _selection(pipeline: config.Pipeline, since: str | None, until: str | None, 
     return Selection.of(optional_range(pipeline, since, until, None), reasons or ())
 
 
-def _items(pipeline: config.Pipeline, selection: Selection, directory: Path, flink: str | None) -> Iterator[Item]:
+@contextmanager
+def _selected(
+    pipeline: config.Pipeline, selection: Selection, directory: Path, flink: str | None
+) -> Iterator[RejectTable | None]:
     pipeline, past = with_counted_past(pipeline, directory, flink)
-    with progress("rejects", None) as bar:
-        yield from listing.items_of(pipeline, selection, past, print_warning, bar)
+    with progress("rejects", None) as bar, listing.selected(pipeline, selection, past, print_warning, bar) as rejects:
+        yield rejects
 
 
 def _documents(pipeline: config.Pipeline, rejects: list[reading.Reject]) -> list[object]:
@@ -184,8 +187,8 @@ def count(
 ) -> None:
     """Count the open rejects by reason, job and pathway."""
     loaded = followed(_load(pipeline, directory, flink))
-    items = _items(loaded, _selection(loaded, since, until, None), directory, flink)
-    counts = listing.count(loaded, items, with_settled=with_settled, by=by)
+    with _selected(loaded, _selection(loaded, since, until, None), directory, flink) as rejects:
+        counts = listing.count(rejects, with_settled=with_settled, by=by)
     columns = ["reason", "job", "pathway"] if by is None else ["reason", "value"]
     columns += ["state"] if with_settled else []
     rows = sorted(counts.shown.items(), key=lambda row: [text or "" for text in row[0]])

@@ -6,7 +6,8 @@ import shutil
 import pytest
 
 from surecount.cluster.kafka import clients, topics
-from surecount.fates.rejects.duplicates import COUNTED, REPEATED
+from surecount.fates.rejects.event_search import COUNTED
+from surecount.fates.rejects.replay_plan import REPEATED
 from surecount.history.cuts.progress import Sample
 from surecount.history.journal.reading import read_journal
 from surecount.history.ledger import history

@@ -150,7 +150,7 @@ def test_a_replay_withholds_for_good_what_it_cannot_check(simulate, mode):
     assert [entry["id"] for entry in meter.ask("journal")] == ["withhold-1"]
     # Its offsets expire, and Kafka forgets that it has ever deleted anything.
     meter.live_until("2025-02-10")
-    with mock.patch("surecount.fates.rejects.duplicates.deleted_until_ms", return_value=NEVER):
+    with mock.patch("surecount.fates.rejects.event_search.deleted_until_ms", return_value=NEVER):
         assert "surecount rejects dismiss" in meter.refusal(*TOO_OLD)
     assert (meter.run.read("shop.replay"), states(meter)) == ([], [(1_000, "open")])
 

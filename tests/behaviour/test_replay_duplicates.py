@@ -11,8 +11,9 @@ from confluent_kafka import TopicPartition
 from surecount._util.waiting import wait_until
 from surecount.audit.run import audit
 from surecount.cluster.kafka import clients
-from surecount.fates.rejects.duplicates import IN_CLEAN, REPEATED
+from surecount.fates.rejects.event_search import IN_CLEAN
 from surecount.fates.rejects.replay import replay
+from surecount.fates.rejects.replay_plan import REPEATED
 from surecount.model import config
 from surecount.operate.doctor import health
 from surecount.operate.lifecycle.life import Life

@@ -15,10 +15,12 @@ from surecount.audit.records.user_code import retried
 from surecount.cluster.kafka.reader import NoAnswerError
 from surecount.engine.decoding import decode
 from surecount.engine.decoding.rejected import detail_of, reason_of
+from surecount.engine.fields import failures
 from surecount.engine.fields.arrow_columns import WIDE, to_list
 from surecount.engine.fields.envelopes import Envelopes
 from surecount.engine.fields.scanning import scan
 from surecount.engine.windowing import window_bounds
+from surecount.errors import Retry, SurecountError
 from surecount.fates.records import prefilter
 from surecount.fates.records.batches import Batch
 from surecount.fates.records.events import Question
@@ -61,11 +63,18 @@ class EngineJudge(Judge):
         return starts, window_bounds.ends(plan.window, starts)
 
 
-class EngineReader:
-    """Gives the verdicts of the engine's decoder."""
+class HastyJudge(EngineJudge):
+    """It does not wait for a function or a registry that is down, since the page and the alerts ask it."""
 
-    def __init__(self, spec: Spec) -> None:
-        self.spec, self._decoder = spec, decode.Decoder(spec)
+    def _reader(self, spec: Spec) -> EngineReader:
+        return EngineReader(spec, waits=False)
+
+
+class EngineReader:
+    """Gives the verdicts of the engine's decoder. Unless it ``waits``, the first Retry is an error."""
+
+    def __init__(self, spec: Spec, *, waits: bool = True) -> None:
+        self.spec, self._decoder, self._waits = spec, decode.Decoder(spec), waits
         self._fields = [*(field for one in spec.aggregates for field in (*one.key, *one.measured)), *spec.event_id]
 
     def judge_columns(
@@ -112,7 +121,16 @@ class EngineReader:
             tokens=scan(self.spec, array, has_headers),
             envelopes=_as_columns(envelopes) if envelopes else None,
         )
-        return retried(lambda: self._decoder(batch))
+        return self._patiently(batch)
+
+    def _patiently(self, batch: decode.Batch) -> tuple[decode.Columns, list[decode.Rejected]]:
+        if self._waits:
+            return retried(lambda: self._decoder(batch))
+        try:
+            return self._decoder(batch)
+        except Retry as error:  # without the ids, a replay would count events twice
+            cause = error.message if isinstance(error, SurecountError) else failures.printable(failures.text_of(error))
+            raise NoAnswerError(f"event ids cannot be read now: {cause}") from error
 
     def _events(self, columns: decode.Columns) -> Judged:
         events = Judged(len(columns.rows), len(self.spec.aggregates), ())

@@ -130,20 +130,20 @@ class Judge:
                 (verdicts[row].events if placed.counts else verdicts[row].near).append(event)
         return verdicts
 
-    def placed(self, batch: Batch, aggregates: Collection[str] | None) -> Iterator[PlacedEvents]:
-        """The events of some aggregates, or of all, whether they count or not."""
+    def placed(
+        self, batch: Batch, aggregates: Collection[str] | None, *, with_near: bool = True
+    ) -> Iterator[PlacedEvents]:
+        """The events of some aggregates, or of all. Those that do not count come only ``with_near``."""
         for name, plan in self.plans.items():
             if aggregates is None or name in aggregates:
                 yield self._placed(batch.judged(self.truth), plan, plan.number, with_values=True)
-                if (near := self._near(batch, plan)) is not None:
+                if with_near and (near := self._near(batch, plan)) is not None:
                     yield near
 
     def events(self, batch: Batch, aggregates: Collection[str]) -> Iterator[tuple[int, Event]]:
         """The events that count in some aggregates, each with the number of its record."""
-        judged = batch.judged(self.truth)
-        for name, plan in self.plans.items():
-            if name in aggregates:
-                yield from self._placed(judged, plan, plan.number, with_values=True).events()
+        for placed in self.placed(batch, aggregates, with_near=False):
+            yield from placed.events()
 
     def _asked(self, judged: Judged, plan: AggregatePlan, number: int, question: Question) -> list[int]:
         counted = judged.counted

@@ -1,10 +1,9 @@
-"""How an entry of the journal names rejects, and which rejects it covers."""
+"""How an entry of the journal names rejects, and which raw records a dismissal covers."""
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Sequence
-from functools import cached_property
+from collections.abc import Sequence
 from hashlib import sha256
 from typing import TypeVar
 
@@ -13,7 +12,7 @@ from surecount.cluster.kafka.ranges import Ranges
 from surecount.engine.fields.reasons import BEYOND_HORIZON, RECORD_TOO_LARGE
 from surecount.engine.recount.failures import PASSING
 from surecount.fates.rejects.reading import Reject
-from surecount.history.journal.entries import Cut, Dismiss, OfRejects, offsets, positions
+from surecount.history.journal.entries import Cut, Dismiss, OfRejects, positions
 from surecount.history.journal.log import Journal
 from surecount.model.config import Pipeline
 from surecount.model.spec import FOREVER
@@ -26,8 +25,8 @@ E = TypeVar("E", bound=OfRejects)
 
 def digest_of(reject: Reject) -> str:
     """Name the rejected record by its origin, Kafka timestamp and value. Another generation's reject has the same."""
-    _, topic, partition, offset = reject.stated_origin
-    place = f"{reject.stated_origin.pathway} {topic} {partition} {offset} {reject.header('timestamp')} "
+    pathway, topic, partition, offset = reject.stated_origin
+    place = f"{pathway} {topic} {partition} {offset} {reject.header('timestamp')} "
     return sha256(place.encode() + (reject.value or b"")).hexdigest()[:16]
 
 
@@ -40,13 +39,13 @@ class EntryDraft:
         self._begin, self._end = FOREVER, 0
         self._digests: list[str] = []
 
-    def add(self, reject: Reject, times: Sequence[int]) -> None:
-        """Add a reject, with the times that it belongs to."""
-        self.counts[reject.reason] += 1
+    def add(self, reason: str, digest: str, times: Sequence[int]) -> None:
+        """Add a reject, with its :func:`digest_of` and the times that it belongs to."""
+        self.counts[reason] += 1
         self._begin = min(self._begin, *times)
         self._end = max(self._end, max(times) + 1)
         if len(self._digests) <= MAX_DIGESTS:
-            self._digests.append(digest_of(reject))
+            self._digests.append(digest)
 
     def entry(self, kind: type[E], journal: Journal, note: str) -> E:
         """Return the next entry of a journal. Raises SurecountError."""
@@ -61,40 +60,6 @@ class EntryDraft:
             end=self._end,
             digests=tuple(self._digests) if len(self._digests) <= MAX_DIGESTS else (),
         )
-
-
-class Coverage:
-    """Finds the entry of one ``kind`` that covers a reject."""
-
-    def __init__(self, pipeline: Pipeline, journal: Journal, kind: type[OfRejects]) -> None:
-        self._pipeline = pipeline
-        entries = [entry for entry in journal.of_rejects if isinstance(entry, kind)]
-        self._by_digest = {digest: entry for entry in reversed(entries) for digest in entry.digests}
-        self._large = [
-            entry for entry in entries if entry.counts and not entry.digests and entry.generation == journal.generation
-        ]
-
-    @property
-    def needs_times(self) -> bool:
-        """Whether :meth:`entry_of` looks at the times of a reject."""
-        return bool(self._large)
-
-    def entry_of(self, reject: Reject, times: Iterable[int]) -> OfRejects | None:
-        """Return the entry that covers a reject with these times, if there is one. Raises SurecountError."""
-        if self._by_digest and (entry := self._by_digest.get(digest_of(reject))):
-            return entry
-        topic = self._pipeline.topics.rejects
-        for entry in self._large:
-            existed = reject.offset < offsets(entry.cut.outputs).get((topic, reject.partition), 0)
-            is_chosen = reject.reason in entry.counts and any(entry.begin <= time < entry.end for time in times)
-            if existed and is_chosen and entry.cut.topic_ids.get(topic) == self._topic_id:
-                return entry
-        return None
-
-    @cached_property
-    def _topic_id(self) -> str | None:
-        topic = self._pipeline.topics.rejects
-        return topics.ids_of(self._pipeline.kafka, [topic]).get(topic)
 
 
 class Dismissals:

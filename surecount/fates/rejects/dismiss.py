@@ -9,10 +9,11 @@ from typing import Any
 from surecount.cluster.kafka.ranges import Ranges
 from surecount.errors import SurecountError
 from surecount.fates.rejects.covered import EntryDraft
-from surecount.fates.rejects.open_items import OpenItems, Selection
+from surecount.fates.rejects.open_items import OPEN, OpenItems
 from surecount.fates.rejects.reading import check_reasons, no_progress
 from surecount.fates.rejects.settled import SettledRejects
 from surecount.fates.rejects.since_close import RejectsSince
+from surecount.fates.rejects.table import Selection
 from surecount.history.evidence.input.lost_books import check_journal
 from surecount.history.journal.entries import Dismiss
 from surecount.history.journal.generations import check_current
@@ -50,9 +51,9 @@ def dismiss(
 
     items = OpenItems(pipeline, journal, history, on_progress)
     draft = EntryDraft(pipeline, items.ranges)
-    for item in items.of(selection):
-        if item.is_open:
-            draft.add(item.reject, item.times)
+    with items.decided(selection) as table:
+        for row in table.database.rows(f"SELECT reason, digest, times {OPEN} ORDER BY place") if table else ():
+            draft.add(*row)
     deleted_of = _periods_with_deleted(pipeline, journal, selection, items.ranges)
     if not (draft.counts or deleted_of):
         return None

@@ -8,9 +8,11 @@ from itertools import zip_longest
 from surecount.cluster.kafka import topics
 from surecount.cluster.kafka.patterns import resolved
 from surecount.cluster.kafka.ranges import Ranges
-from surecount.fates.rejects.open_items import OpenItems, Selection, State
+from surecount.fates.rejects.open_items import OpenItems, items_in
 from surecount.fates.rejects.reading import Reject
 from surecount.fates.rejects.replay_notes import ReplayNotes
+from surecount.fates.rejects.states import State
+from surecount.fates.rejects.table import Selection
 from surecount.history.journal.log import Journal
 from surecount.history.versions import NO_PAST, History
 from surecount.model.config import Pipeline
@@ -44,5 +46,6 @@ class EarlierReplays:
 
     @cached_property
     def _replayed(self) -> set[str]:
-        items = OpenItems(self._pipeline, self._journal, self._history, ranges=self._ranges).of(Selection())
-        return {item.reject.position for item in items if item.state == State.REPLAYED}
+        with OpenItems(self._pipeline, self._journal, self._history, ranges=self._ranges).decided(Selection()) as table:
+            replayed = items_in(table, f"state = '{State.REPLAYED}'") if table else ()
+            return {item.reject.position for item in replayed}

@@ -14,13 +14,14 @@ import pyarrow as pa
 from confluent_kafka import Message
 
 from surecount._util import clock
+from surecount.audit.records.rules import Envelope
 from surecount.engine.decoding import cloudevents
-from surecount.engine.decoding.decode import Batch, Columns, Decoder
+from surecount.engine.decoding.decode import Columns
 from surecount.engine.dedup.id_log import Ids
 from surecount.engine.dedup.ids import of_fields, of_origins
-from surecount.engine.fields import arrow_columns, failures, reasons
-from surecount.engine.fields.envelopes import Envelopes
-from surecount.errors import Retry, SurecountError
+from surecount.engine.fields import arrow_columns, reasons
+from surecount.fates.records.batches import Batch
+from surecount.fates.records.engine_judge import EngineReader
 from surecount.fates.rejects.reading import Reject
 from surecount.model.headers import PREFIX
 from surecount.model.spec import MAX_EVENT_TIME_MS, Aggregate, EventTime, Field, Spec
@@ -50,9 +51,9 @@ class EventIds:
         time_field, places = spec.event_time.field, {field.place for field in (*spec.event_id, *inputs)}
         has_time = spec.schemas is not None and time_field is not None and time_field.place in places
         timed = replace(spec, aggregates=count_all, max_ahead_ms=MAX_EVENT_TIME_MS, **rules)
-        self._only_ids = Decoder(timed if has_time else replace(timed, event_time=EventTime()))
-        self._timed_ids = Decoder(timed) if spec.transform else None
-        self._all_rules = Decoder(spec)
+        self._only_ids = _reader(timed if has_time else replace(timed, event_time=EventTime()))
+        self._timed_ids = _reader(timed) if spec.transform else None
+        self._all_rules = _reader(spec)
 
     def of(self, records: Sequence[Reject]) -> list[bytes | None]:
         """Return the id of each record, or None if it has none that can be read."""
@@ -75,14 +76,6 @@ class EventIds:
         if not self._fields:
             return [True] * len(records)  # records of one origin are equal, so ingest takes all of them or none
         return [found is not None for found in self._decoded(self._all_rules, records, [*map(replayed_ms, records)])]
-
-    def earliest_ms(self, records: Sequence[Reject]) -> int:
-        """Return a Kafka timestamp from which on a topic has all copies of some records that ingest would drop."""
-        if not self._fields:
-            return min(map(stated_ms, records))  # copies have the same
-        columns = decoded(self._all_rules, records, [*map(replayed_ms, records)])
-        times = [int(one.time_ms.min()) for _, one in columns if len(one.time_ms)]
-        return min([*times, *map(stated_ms, records)]) - self.reach_ms
 
     def of_clean(self, messages: Sequence[Message]) -> tuple[Ids, int]:
         """Return the ids of clean records, in any order, and the number of records without a readable one."""
@@ -111,7 +104,7 @@ class EventIds:
             return None
         return _plain_columns(messages, self._fields)
 
-    def _decoded(self, decoder: Decoder, records: Sequence[Reject], kafka_ms: Sequence[int]) -> list[bytes | None]:
+    def _decoded(self, decoder: EngineReader, records: Sequence[Reject], kafka_ms: Sequence[int]) -> list[bytes | None]:
         ids: list[bytes | None] = [None] * len(records)
         for first, columns in decoded(decoder, records, kafka_ms):
             found = of_fields([columns.fields[field.column] for field in self._fields])
@@ -120,35 +113,14 @@ class EventIds:
         return ids
 
 
-def decoded(decoder: Decoder, records: Sequence[Reject], kafka_ms: Sequence[int]) -> list[tuple[int, Columns]]:
+def _reader(spec: Spec) -> EngineReader:
+    return EngineReader(spec, waits=False)
+
+
+def decoded(reader: EngineReader, records: Sequence[Reject], kafka_ms: Sequence[int]) -> list[tuple[int, Columns]]:
     """Decode records. Returns columns, each with the index of the record that is their row 0."""
-    return [(first, columns) for first, columns, _ in _with_rejected(decoder, records, kafka_ms) if columns is not None]
-
-
-def filtered(decoder: Decoder, records: Sequence[Reject], kafka_ms: Sequence[int]) -> set[int]:
-    """Return the indexes of the records that neither count nor are rejected."""
-    rows = {*range(len(records))}
-    for first, columns, rejected in _with_rejected(decoder, records, kafka_ms):
-        rows -= {first + row for row in (*rejected, *(() if columns is None else columns.rows.tolist()))}
-    return rows
-
-
-def _with_rejected(
-    decoder: Decoder, records: Sequence[Reject], kafka_ms: Sequence[int], first: int = 0
-) -> Iterator[tuple[int, Columns | None, list[int]]]:
-    try:
-        columns, rejected = decoder(_batch(records, kafka_ms))
-    except Retry as error:  # without the ids, a replay would count events twice
-        cause = error.message if isinstance(error, SurecountError) else failures.printable(failures.text_of(error))
-        raise SurecountError(f"event ids cannot be read now: {cause}") from error
-    except Exception:  # noqa: BLE001  # as in the job, one record must not stop the others
-        if len(records) <= 1:
-            yield first, None, [0]
-            return
-        for at, (record, ms) in enumerate(zip(records, kafka_ms, strict=True)):
-            yield from _with_rejected(decoder, [record], [ms], at)
-    else:
-        yield first, columns, [reject.row for reject in rejected]
+    batch = batch_of_rejects(records, kafka_ms, reader.spec)
+    return reader.decoded(batch.values, batch.timestamps, batch.envelopes)[0] if records else []
 
 
 def of_texts(event_id: Sequence[str]) -> bytes:
@@ -200,14 +172,10 @@ def stated_ms(record: Reject) -> int:
     return ms if ms is not None and ms in _INT64 else -1
 
 
-def _batch(records: Sequence[Reject], kafka_ms: Sequence[int]) -> Batch:
-    headers = [[header for header in record.headers if not header[0].startswith(PREFIX)] for record in records]
-    envelopes = Envelopes(
-        pa.array([record.key for record in records], pa.binary()),
-        pa.array(headers, pa.map_(pa.string(), pa.binary())),
-        [record.header("topic") for record in records],
-        np.arange(len(records)),
-        np.array([record.number("partition") or 0 for record in records], np.int64),
-    )
-    values = pa.array([record.value for record in records], pa.binary())
-    return Batch(values, np.array(kafka_ms, np.int64), envelopes=envelopes)
+def batch_of_rejects(records: Sequence[Reject], kafka_ms: Sequence[int], *specs: Spec) -> Batch:
+    """Records as the job has read them, with all that one of some rules reads."""
+    envelopes = []
+    for record in records if any(spec.reads_envelopes for spec in specs) else ():
+        headers = {name: value for name, value in record.headers if not name.startswith(PREFIX)}
+        envelopes.append(Envelope(record.key, headers, record.header("topic"), record.number("partition") or 0))
+    return Batch([record.value for record in records], kafka_ms, envelopes)

@@ -9,9 +9,9 @@ from dataclasses import replace
 from functools import cached_property
 from typing import NamedTuple
 
-from surecount.engine.decoding.decode import Decoder
 from surecount.engine.fields import failures, reasons
 from surecount.errors import SurecountError
+from surecount.fates.records.engine_judge import EngineReader
 from surecount.fates.rejects.event_ids import decoded, stated_ms
 from surecount.fates.rejects.reading import Reject
 from surecount.model.config import Pipeline
@@ -33,11 +33,7 @@ class EventTimes:
     """Reads the event times of rejects, whatever other rule they break. Raises SurecountError."""
 
     def __init__(self, pipeline: Pipeline) -> None:
-        self._pipeline = pipeline
-
-    def of(self, rejects: Sequence[Reject]) -> list[list[int]]:
-        """Return the times of each reject, in ms. A record with several events has several."""
-        return [time.times for time in self.judged(rejects)]
+        self._spec = pipeline.spec()
 
     def judged(self, rejects: Sequence[Reject]) -> list[RejectTime]:
         """Return the times of each reject, and whether they can be believed."""
@@ -55,7 +51,7 @@ class EventTimes:
         ]
 
     def _is_believable(self, reject: Reject, read: list[int]) -> bool:
-        spec, came_ms = self._pipeline.spec(), stated_ms(reject)
+        spec, came_ms = self._spec, stated_ms(reject)
         if reject.reason == reasons.KAFKA_TIMESTAMP or came_ms < 0:
             came_ms = reject.written_ms
         if read:
@@ -64,15 +60,15 @@ class EventTimes:
         return is_by_kafka or reject.reason == reasons.BEYOND_HORIZON or reject.recount is not None
 
     @cached_property
-    def _decoders(self) -> list[Decoder]:
+    def _decoders(self) -> list[EngineReader]:
         bare = replace(
-            self._pipeline.spec(), aggregates=(Aggregate("all", (), (), 1),), checks=(), where=(), event_id=(),
+            self._spec, aggregates=(Aggregate("all", (), (), 1),), checks=(), where=(), event_id=(),
             max_value_bytes=sys.maxsize, max_ahead_ms=MAX_EVENT_TIME_MS,
         )  # fmt: skip
         # A record on which the transform fails may still show its time.
         specs = [bare, replace(bare, transform=None)] if bare.transform else [bare]
         try:
-            return [*map(Decoder, specs)]
+            return [EngineReader(spec, waits=False) for spec in specs]
         except Exception as error:  # importing a user's module may raise anything
             raise SurecountError(
                 "the event times of the rejects are not known, since a function of the pipeline cannot be imported "

@@ -2,49 +2,51 @@
 
 from __future__ import annotations
 
-import heapq
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, field
-from itertools import islice
 from typing import Any
 
 from surecount.fates.rejects.field_texts import field_texts
-from surecount.fates.rejects.open_items import Item, OpenItems, Selection, State
+from surecount.fates.rejects.open_items import OPEN, Item, OpenItems, items_in
 from surecount.fates.rejects.reading import check_reasons, no_progress
+from surecount.fates.rejects.states import State
+from surecount.fates.rejects.table import RejectTable, Selection
 from surecount.history.journal.reading import read_journal
 from surecount.history.log import OnProgress
 from surecount.history.versions import History
 from surecount.model.config import Pipeline
+from surecount.model.spec import FOREVER
 
-_BATCH = 200
+_COUNTS = "SELECT reason, job, pathway, state, count(*) FROM items GROUP BY ALL"
 
 
-def items_of(
+@contextmanager
+def selected(
     pipeline: Pipeline,
     selection: Selection,
     history: History,
     on_note: Callable[[str], object],
     on_progress: OnProgress = no_progress,
-) -> Iterator[Item]:
-    """Yield the selected rejects, and then say if some of the open ones may be settled. Raises SurecountError."""
+) -> Iterator[RejectTable | None]:
+    """Decide on the selected rejects, and then say if some of the open ones may be settled. Raises SurecountError."""
     check_reasons(selection.reasons)
-    journal = read_journal(pipeline, if_allowed=True)
-    items = OpenItems(pipeline, journal, history, on_progress)
-    yield from items.of(selection)
+    items = OpenItems(pipeline, read_journal(pipeline, if_allowed=True), history, on_progress)
+    with items.decided(selection) as table:
+        yield table
     for doubt in items.doubts[:1]:
         on_note(f"some of the open rejects may be settled: {doubt}")
 
 
-def newest(items: Iterable[Item], limit: int | None) -> list[Item]:
+def newest(table: RejectTable | None, limit: int | None, *, with_settled: bool = False) -> list[Item]:
     """Return the newest rejects, or all, the newest last."""
-
-    def age(item: Item) -> tuple[int, int, int]:
-        return item.reject.written_ms, item.reject.partition, item.reject.offset
-
-    if limit is None:
-        return sorted(items, key=age)
-    return heapq.nlargest(limit, items, key=age)[::-1]
+    if table is None:
+        return []
+    shown = f"SELECT place {'FROM items' if with_settled else OPEN}"
+    if limit is not None:
+        shown += f" ORDER BY written_ms DESC, place DESC LIMIT {min(limit, FOREVER)}"
+    return sorted(items_in(table, f"place IN ({shown})"), key=lambda item: item.reject.written_ms)
 
 
 def to_dict(item: Item) -> dict[str, Any]:
@@ -66,23 +68,25 @@ class Counts:
         return self.by_state.total() - self.by_state[State.OPEN]
 
 
-def count(pipeline: Pipeline, items: Iterable[Item], *, with_settled: bool = False, by: str | None = None) -> Counts:
+def count(table: RejectTable | None, *, with_settled: bool = False, by: str | None = None) -> Counts:
     """Count by reason, job and pathway; or by reason and the text of the field ``by``, which is None if it is missing.
 
     ``with_settled`` adds the state as the last column. Raises SurecountError.
     """
-    counts, remaining = Counts(), iter(items)
-    while batch := [*islice(remaining, _BATCH)]:
-        counts.by_state.update(item.state.value for item in batch)
-        shown = [item for item in batch if with_settled or item.is_open]
-        rejects = [item.reject for item in shown]
-        columns: list[tuple[str | None, ...]]
-        if by is None:
-            columns = [(reject.header("job"), reject.header("pathway")) for reject in rejects]
-        else:
-            columns = [(text,) for text in field_texts(pipeline, by, rejects)]
-        for item, row in zip(shown, columns, strict=True):
-            state = (item.state.value,) if with_settled else ()
-            counts.shown[(item.reject.reason, *row, *state)] += 1
-            counts.by_reason[item.reject.reason] += 1
+    counts = Counts()
+    if table is None:
+        return counts
+
+    def add(reason: str, columns: Sequence[str | None], state: str, number: int) -> None:
+        counts.shown[(reason, *columns, *([state] if with_settled else []))] += number
+        counts.by_reason[reason] += number
+
+    for reason, *columns, state, number in table.database.rows(_COUNTS):
+        counts.by_state[state] += number
+        if by is None and (with_settled or state == State.OPEN):
+            add(reason, columns, state, number)
+    if by is not None:
+        for rejects, rows in table.read(f"SELECT place, state {'FROM items' if with_settled else OPEN}"):
+            for reject, text, (_, state) in zip(rejects, field_texts(table.pipeline, by, rejects), rows, strict=True):
+                add(reject.reason, [text], state, 1)
     return counts

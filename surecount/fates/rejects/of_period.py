@@ -5,17 +5,31 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
+from itertools import compress
 
 from surecount.cluster.kafka.ranges import Ranges
 from surecount.engine.fields import reasons
-from surecount.fates.rejects.open_items import OpenItems, Selection
+from surecount.fates.rejects.open_items import OPEN, OpenItems
 from surecount.fates.rejects.reading import Reject, no_progress
+from surecount.fates.rejects.states import State
+from surecount.fates.rejects.table import RejectTable, Selection
 from surecount.history.journal.entries import Span
 from surecount.history.journal.log import Journal
 from surecount.history.log import OnProgress
 from surecount.history.versions import History
 from surecount.model.config import Pipeline
 from surecount.model.spec import Aggregate
+
+_COUNTS = """
+SELECT reason, state, dismissal, is_undated, count(*) FROM items ANTI JOIN left_out USING (place)
+GROUP BY ALL ORDER BY min(place)
+"""
+_TOO_OLD = f"""
+SELECT aggregate, min(start_ms), max(end_ms)
+FROM lacking SEMI JOIN ({OPEN} AND reason = '{reasons.BEYOND_HORIZON}' AND NOT is_undated) USING (place)
+ANTI JOIN left_out USING (place)
+GROUP BY aggregate ORDER BY aggregate
+"""
 
 
 @dataclass
@@ -52,13 +66,6 @@ class Outstanding:
         """The number of the open and the dismissed rejects."""
         return self.reasons.total() + sum(entry.reasons.total() for entry in self.dismissed)
 
-    def note(self, window: Span) -> None:
-        """Add a window that lacks an event for its age."""
-        known = self.too_old.get(window.aggregate, window)
-        self.too_old[window.aggregate] = window._replace(
-            begin=min(known.begin, window.begin), end=max(known.end, window.end)
-        )
-
 
 def outstanding(
     pipeline: Pipeline,
@@ -79,21 +86,33 @@ def outstanding(
     For ``history``, ``searches`` and ``ranges``, see :class:`OpenItems`.
     """
     selection = Selection(begin, end, (reasons.BEYOND_HORIZON,) if only_too_old else (), aggregates)
-    found = Outstanding()
+    with OpenItems(pipeline, journal, history, on_progress, searches=searches, ranges=ranges).decided(
+        selection
+    ) as table:
+        if table is None:
+            return Outstanding()
+        table.database.run("CREATE TABLE left_out (place BIGINT)")
+        if is_left_out is not None:
+            for rejects, rows in table.read("SELECT place FROM items"):
+                table.database.append("left_out", compress(rows, map(is_left_out, rejects)))
+        return _counted(table)
+
+
+def _counted(table: RejectTable) -> Outstanding:
+    found, entries = Outstanding(), {entry.number: entry for entry in table.journal.of_rejects}
     dismissed: dict[int, Dismissed] = {}
-    for item in OpenItems(pipeline, journal, history, on_progress, searches=searches, ranges=ranges).of(selection):
-        if is_left_out is not None and is_left_out(item.reject):
-            continue
-        reason = item.reject.reason
-        if item.is_undated:  # a statement lists only the dismissals that are known to be of its period
-            found.undated[reason] += item.is_open
-        elif (entry := item.dismissal) is not None:
-            dismissed.setdefault(entry.number, Dismissed(entry.id, entry.note, entry.by, entry.at))
-            dismissed[entry.number].reasons[reason] += 1
-        elif item.is_open:
-            found.reasons[reason] += 1
-            if reason == reasons.BEYOND_HORIZON:
-                for window in item.lacking:
-                    found.note(window)
+    for reason, state, dismissal, is_undated, number in table.database.rows(_COUNTS):
+        if is_undated:  # a statement lists only the dismissals that are known to be of its period
+            found.undated[reason] += number * (state == State.OPEN)
+        elif state == State.DISMISSED:
+            entry = entries[dismissal]
+            dismissed.setdefault(dismissal, Dismissed(entry.id, entry.note, entry.by, entry.at))
+            dismissed[dismissal].reasons[reason] += number
+        elif state == State.OPEN:
+            found.reasons[reason] += number
     found.dismissed = [dismissed[number] for number in sorted(dismissed)]
+    if reasons.BEYOND_HORIZON in found.reasons:
+        windows = {name: Span(name, begin, end) for name, begin, end in table.database.rows(_TOO_OLD)}
+        found.too_old = {one.name: windows.pop(one.name) for one in table.pipeline.aggregate if one.name in windows}
+        found.too_old |= windows
     return found

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from functools import cached_property
 from hashlib import sha256
@@ -13,28 +13,30 @@ from surecount.cluster.kafka import consumer_groups, topics
 from surecount.cluster.kafka.admin import Admin
 from surecount.cluster.kafka.partition import TopicPartition
 from surecount.cluster.kafka.patterns import resolved
-from surecount.cluster.kafka.ranges import Ranges
 from surecount.cluster.kafka.settings import Topic
 from surecount.errors import DeniedError
-from surecount.fates.rejects.reading import Reject, read
+from surecount.fates.rejects.reading import Reject
 from surecount.fates.rejects.replay_evidence import Evidence
 from surecount.fates.rejects.replay_notes import ReplayNotes
 from surecount.fates.rejects.targets import LeftOutError, Targets, check_fits
 from surecount.history.journal.log import Journal
-from surecount.history.log import OnProgress
 from surecount.model.config import Pipeline
 from surecount.model.headers import REPLAYED_HEADER, RETURNED_HEADER, as_sent
+from surecount.model.spec import FOREVER
+
+_REPLAY_HEADERS = REPLAYED_HEADER, RETURNED_HEADER
 
 
 def content_of(record: Reject) -> bytes:
     """A digest of key and value. Any producer can set a replay's header, so a copy also has to have this digest."""
-    return sha256(repr((record.key, record.value)).encode()).digest()[:16]
+    value = b"-" if record.value is None else b"+" + record.value
+    return sha256(b"%a%b" % (record.key, value)).digest()[:16]
 
 
 def replayed_positions(record: Reject) -> list[str]:
     """The positions of the rejects of which a record says that it is their replay, through its own source topic."""
-    names = (REPLAYED_HEADER, RETURNED_HEADER)
-    return [(value or b"").decode(errors="replace") for name, value in record.headers if as_sent(name) in names]
+    named = [header for header in record.headers if header[0].endswith(_REPLAY_HEADERS)]
+    return [(value or b"").decode(errors="replace") for name, value in named if as_sent(name) in _REPLAY_HEADERS]
 
 
 _KILLED_REPLAY_S = 90.0
@@ -48,7 +50,6 @@ class PastReplays:
         self._notes = ReplayNotes(pipeline, journal)
         self._pipeline, self._partitions = pipeline, partitions
         self._sent = Evidence(pipeline, clock.now_ms(), forgotten="send")
-        self._maybe_sent = Evidence(pipeline, clock.now_ms(), forgotten="skip")
         self._may_ask = pipeline.deduplicates
         self._offsets: dict[str, dict[TopicPartition, int]] = {}
 
@@ -67,23 +68,15 @@ class PastReplays:
         is_passed = self._notes.has_passed(reject) or reject.offset < (self._offset(reject) or 0)
         return is_passed and self._can_be_sent(reject)
 
-    def is_forgotten(self, reject: Reject) -> bool:
-        """Whether only its source topic can tell if it was replayed."""
-        if reject.recount is not None or self.goes_to_replay_topic(reject) or self._offset(reject) is not None:
-            return False
+    def forgotten_until_ms(self) -> int:
+        """Kafka may have forgotten the offset of a replay of the rejects that were written by then."""
         with suppress(DeniedError):
-            return self._maybe_sent.was_replayed(reject, reject.header("topic"))
-        return True
+            return self._sent.forgotten_until_ms
+        return FOREVER
 
-    def goes_to_replay_topic(self, reject: Reject) -> bool:
-        """Whether the job that deduplicates has written a reject."""
-        return self._pipeline.deduplicates and reject.header("job") == self._pipeline.reading_job.name
-
-    def copies(self, ranges: Ranges, on_progress: OnProgress) -> Iterator[tuple[str, bytes]]:
-        """Yield position and content of the rejects that were replayed into these ranges of source topics."""
-        for record in read(self._pipeline.kafka, ranges, on_progress):
-            for position in replayed_positions(record):
-                yield position, content_of(record)
+    def has_offset(self, reject: Reject) -> bool:
+        """Whether Kafka knows how far replays have come with its reason and partition."""
+        return self._offset(reject) is not None
 
     def _offset(self, reject: Reject) -> int | None:
         if reject.reason not in self._offsets:

@@ -5,6 +5,8 @@ from __future__ import annotations
 import base64
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
+from functools import cached_property
+from operator import itemgetter
 from typing import Any
 
 from confluent_kafka import Message
@@ -23,7 +25,10 @@ from surecount.model.spec import MAIN_PATHWAY, MAX_EVENT_TIME_MS
 
 REASONS = frozenset(value for name, value in vars(reasons).items() if name.isupper())
 
-_STALLED_S = 30.0
+STALLED_S = 30.0
+_VALUE = itemgetter(1)
+_PART_RECORDS = 2_000
+_PART_BYTES = 8 << 20
 
 Headers = tuple[tuple[str, bytes | None], ...]
 
@@ -53,11 +58,13 @@ class Reject:
 
     def header(self, name: str) -> str:
         """Return the text of the header ``surecount.NAME``, or an empty text."""
-        wanted = PREFIX + name
-        for header, value in self.headers:
-            if header == wanted:
-                return (value or b"").decode("utf-8", "backslashreplace")
-        return ""
+        value = self._by_name.get(PREFIX + name)
+        return value.decode("utf-8", "backslashreplace") if value else ""
+
+    @cached_property
+    def _by_name(self) -> dict[str, bytes | None]:
+        """Of several headers with one name, the first."""
+        return dict(reversed(self.headers))
 
     def number(self, name: str) -> int | None:
         """Return the header ``surecount.NAME`` as an integer of 0 or more, or None."""
@@ -87,7 +94,7 @@ class Reject:
         where = f"{self.header('topic')}-{self.header('partition')}@{self.header('offset')}"
         return f"{pathway}/{where}" if pathway else where
 
-    @property
+    @cached_property
     def stated_origin(self) -> Origin:
         """The origin that its headers state."""
         pathway, topic = self.header("pathway") or MAIN_PATHWAY, self.header("topic")
@@ -164,5 +171,21 @@ def read(kafka: Kafka, ranges: Ranges, on_progress: OnProgress) -> Iterator[Reje
 
 def read_messages(kafka: Kafka, ranges: Ranges, on_progress: OnProgress) -> Iterator[Sequence[Message]]:
     """Yield the records in these ranges, several consecutive ones of a partition at a time."""
-    for runs in KafkaLog(kafka, timeout_s=_STALLED_S).scan(ranges, on_progress):
+    for runs in KafkaLog(kafka, timeout_s=STALLED_S).scan(ranges, on_progress):
         yield from (run.messages for run in runs)
+
+
+def parts(records: Iterable[Reject]) -> Iterator[list[Reject]]:
+    """Group records into parts of a limited number and size."""
+    part: list[Reject] = []
+    size = 0
+    for record in records:
+        part.append(record)
+        size += (
+            len(record.key or b"") + len(record.value or b"") + sum(map(len, filter(None, map(_VALUE, record.headers))))
+        )
+        if len(part) >= _PART_RECORDS or size >= _PART_BYTES:
+            yield part
+            part, size = [], 0
+    if part:
+        yield part

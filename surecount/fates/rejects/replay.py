@@ -26,16 +26,14 @@ from surecount.cluster.kafka.patterns import resolved
 from surecount.cluster.kafka.ranges import Ranges
 from surecount.cluster.kafka.transactional_producer import FENCED, Offsets, Record
 from surecount.errors import SurecountError
-from surecount.fates.rejects.amended import is_wholly_recounted
-from surecount.fates.rejects.covered import Coverage
-from surecount.fates.rejects.duplicates import EXPLANATIONS, temporary_database
 from surecount.fates.rejects.earlier_replays import EarlierReplays
-from surecount.fates.rejects.open_items import OpenItems, Selection
+from surecount.fates.rejects.open_items import OPEN, OpenItems
 from surecount.fates.rejects.raw_topics import RawTopics
 from surecount.fates.rejects.reading import REASONS, Reject, check_reasons, committed_ranges, no_progress
 from surecount.fates.rejects.replay_evidence import Evidence
 from surecount.fates.rejects.replay_notes import ReplayNotes
-from surecount.fates.rejects.replay_plan import ReplayPlan
+from surecount.fates.rejects.replay_plan import ReplayPlan, is_duplicate
+from surecount.fates.rejects.table import RejectTable, Selection
 from surecount.fates.rejects.targets import (
     ONLY_WHEN_NAMED,
     LeftOutError,
@@ -96,7 +94,7 @@ class Summary:
     @property
     def duplicates(self) -> int:
         """The number of rejects that were left out because their events already count."""
-        return sum(n for (_, why), n in self.left_out.items() if why in EXPLANATIONS or is_wholly_recounted(why))
+        return sum(n for (_, why), n in self.left_out.items() if is_duplicate(why))
 
     def to_dict(self) -> dict[str, Any]:
         """Convert to the JSON object of ``--json``."""
@@ -166,9 +164,9 @@ def replay(
             check_fits(record, described[record.topic], codec)
             return record
 
-        with temporary_database() as database:
-            plan = ReplayPlan(pipeline, journal, ranges, record_of, database, on_progress)
-            plan.decide(history)
+        with RejectTable(pipeline, journal, history or {}, on_progress) as table:
+            plan = ReplayPlan(table, ranges, record_of)
+            plan.decide()
             _withhold(pipeline, journal, plan, transaction, summary)
             if plan.has_earlier:
                 _add_earlier_withheld(pipeline, journal, named, history, summary)
@@ -225,20 +223,21 @@ def _add_earlier_withheld(
     pipeline: Pipeline, journal: Journal, named: Collection[str], history: History | None, summary: Summary
 ) -> None:
     """Count the chosen rejects that earlier replays have withheld, and that are still open."""
-    withheld = Coverage(pipeline, journal, Withhold)
+    notes = {entry.number: entry.note for entry in journal.of_rejects}
+    query = f"SELECT withheld, reason, count(*) {OPEN} AND withheld NOT NULL GROUP BY ALL ORDER BY ALL"
     chosen = Selection(reasons=named or REASONS - ONLY_WHEN_NAMED.keys())
-    for item in OpenItems(pipeline, journal, history).of(chosen):
-        if item.is_open and (entry := withheld.entry_of(item.reject, item.times)):
-            summary.withheld[item.reject.reason] += 1
-            if entry.note not in summary.warnings:
-                summary.warnings.append(entry.note)
+    with OpenItems(pipeline, journal, history).decided(chosen) as table:
+        for entry, reason, number in table.database.rows(query) if table else ():
+            summary.withheld[reason] += number
+            if notes[entry] not in summary.warnings:
+                summary.warnings.append(notes[entry])
 
 
 def _chunks(plan: ReplayPlan, record_of: Callable[[Reject], Record], summary: Summary) -> Iterator[_Chunk]:
     """Group the rejects to replay into chunks, and count the others in ``summary``."""
     chunk = _Chunk()
-    for reject in plan.rejects():
-        if left_out := plan.left_out(reject):
+    for reject, left_out in plan.rejects():
+        if left_out:
             summary.left_out[reject.reason, left_out.why] += 1
             if left_out.is_final:
                 chunk.skip(reject)

@@ -52,13 +52,16 @@ class Evidence:
         """Return whether a reject was sent to ``topic`` before; raise SurecountError if that cannot be found out."""
         if topic == self._pipeline.topics.replay:
             query = "SELECT 1 FROM replayed WHERE position = ? AND origin = ?"
-            position = reject.position + of_generation(self._pipeline.generation)
-            if self._replayed.execute(query, (position, reject.origin)).fetchone():
+            ending = of_generation(self._pipeline.generation)
+            if (
+                self._has_replayed
+                and self._replayed.execute(query, (reject.position + ending, reject.origin)).fetchone()
+            ):
                 return True
             if self._deleted_until_ms < reject.written_ms:
                 return False
         # An offset committed after this reject was written would not have expired yet.
-        if reject.written_ms > self._now_ms - self._kept_ms:
+        if reject.written_ms > self.forgotten_until_ms:
             return False
         if (was_replayed := self._look_further(reject)) is not None:
             return was_replayed
@@ -71,6 +74,15 @@ class Evidence:
             f"search {topic} for a record with {reject.position} in the header {REPLAYED_HEADER} or {RETURNED_HEADER}; "
             "if there is one, add --forgotten skip, else --forgotten send",
         )
+
+    @property
+    def forgotten_until_ms(self) -> int:
+        """An offset that was committed by then may have expired."""
+        return self._now_ms - self._kept_ms
+
+    @cached_property
+    def _has_replayed(self) -> bool:
+        return self._replayed.execute("SELECT 1 FROM replayed").fetchone() is not None
 
     @cached_property
     def _ranges(self) -> Ranges:

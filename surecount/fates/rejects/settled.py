@@ -9,7 +9,8 @@ from collections.abc import Iterator, Mapping
 
 from surecount.cluster.kafka import topics
 from surecount.cluster.kafka.ranges import Ranges
-from surecount.fates.rejects.open_items import Item, OpenItems, Selection
+from surecount.fates.rejects.open_items import Item, OpenItems
+from surecount.fates.rejects.table import Selection
 from surecount.history.journal.entries import Close, Cut, Dismiss, Settled, offsets
 from surecount.history.journal.log import Journal
 from surecount.history.log import Offsets

@@ -117,7 +117,8 @@ class Tallies:
 
     def _items(self, journal: Journal, ranges: Ranges, *, searches: bool) -> tuple[Iterator[Item], list[str]]:
         """The rejects, and the doubts that reading them fills in. The decoder is loaded only now, as that is slow."""
-        from surecount.fates.rejects.open_items import OpenItems, Selection
+        from surecount.fates.rejects.open_items import OpenItems
+        from surecount.fates.rejects.table import Selection
 
         items = OpenItems(self.pipeline, journal, searches=searches, decodes=self._decodes, ranges=ranges)
         return items.of(Selection()), items.doubts

@@ -54,6 +54,7 @@ class FateTable:
 
     - ``aggregates``: those whose events are stored; None for all. ``question`` marks the events that it asks for.
     - ``pack_ids``: spells the void ids like the ids that :meth:`add` is given.
+    - ``with_near``: whether to find out where a record would belong that does not count. That decodes it again.
 
     Its methods raise SurecountError. It is deleted by ``close``, with this object, or at exit.
     """
@@ -66,6 +67,8 @@ class FateTable:
         aggregates: Collection[str] | None = None,
         question: Question | None = None,
         pack_ids: PackIds = packed,
+        *,
+        with_near: bool = True,
     ) -> None:
         self.topics, self.recounts, self._aggregates, self._question = topics, recounts, aggregates, question
         self.database, self.places = Database(accounts.TABLES), Places(topics)
@@ -75,7 +78,7 @@ class FateTable:
         """It grows with all that can change an account."""
         self._records = self._events = self._looked_up = 0
         self._last_places: dict[int, int] = {}
-        self._may_repeat = False
+        self._may_repeat, self._with_near = False, with_near
         # DuckDB holds thousands of values at once, which would exceed its memory if they are large.
         with self.database.guarded():
             self._values = (self.database.folder / "values").open("w+b")
@@ -105,6 +108,8 @@ class FateTable:
     def add(self, records: LocatedRecords, judges: Mapping[int, Judge], ids: list[bytes | None] | None = None) -> None:
         """Add records. ``judges`` are by the number of a recount, or ``JOB``. ``ids`` replace those that they read."""
         batch, size = records.batch, len(records.places)
+        for judge in judges.values():  # first, so that a function that fails leaves no half of a record behind
+            batch.judged(judge.truth)
         numbers = np.arange(self._records, self._records + size)
         self._records, self.additions = self._records + size, self.additions + 1
         self._note_order(records.places)
@@ -131,6 +136,12 @@ class FateTable:
             **of_job,
             **self._stored(batch),
         )
+
+    def forget_records(self) -> None:
+        """Begin again with other records."""
+        if self.additions:
+            self.database.run("DELETE FROM records; DELETE FROM recounted; DELETE FROM events")
+        self.additions, self._last_places = 0, {}
 
     def give_up(self, refusals: Iterable[tuple[int, str]]) -> None:
         """Note the places at which a job has rejected records, whatever its rules say of them."""
@@ -208,7 +219,7 @@ class FateTable:
     def _add_events(self, numbers: Int64s, recount: int, judge: Judge, batch: Batch) -> tuple[Any, Int64s]:
         """Returns whether each record has an event that counts, and its latest time."""
         has_events, times = np.zeros(len(numbers), bool), np.zeros(len(numbers), np.int64)
-        for placed in judge.placed(batch, self._aggregates):
+        for placed in judge.placed(batch, self._aggregates, with_near=self._with_near):
             if not (size := len(placed.records)):
                 continue
             has_events[placed.records] |= placed.counts

@@ -61,6 +61,11 @@ class Places:
             raise SurecountError(f"{at[0]} has offsets beyond {MAX_OFFSET:,}, which this command cannot trace")
         return self.of_position((*at, 0)) + np.array(offsets, np.int64)
 
+    @staticmethod
+    def part_of(place: int) -> int:
+        """The number of a place's partition."""
+        return place >> OFFSET_BITS
+
     def origin(self, place: int) -> Origin:
         """What a place stands for."""
         return Origin(*self.sources[place >> OFFSET_BITS], place & MAX_OFFSET)

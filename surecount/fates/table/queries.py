@@ -2,22 +2,31 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from itertools import groupby
+from itertools import count, groupby, pairwise
 from operator import itemgetter
 from typing import Any
 
+import numpy as np
 import pyarrow as pa
+from confluent_kafka import Message
 
 from surecount.audit.records.plans import AggregatePlan
 from surecount.fates.records.event_totals import EventColumns
 from surecount.fates.records.events import Event, Position
 from surecount.fates.table import accounts
-from surecount.fates.table.database import unpacked, unpacked_column
+from surecount.fates.table.database import Row, unpacked, unpacked_column
 from surecount.fates.table.filling import FateTable, amount_names
 from surecount.history.dropped import UNKNOWN
 from surecount.history.journal.entries import EventId, Origin
+from surecount.history.log import KafkaLog, OnProgress
+
+_READ_AT_ONCE = 20_000
+_NEAR = 2_000
+"""To read over so many records takes less time than to ask for another range."""
+_READINGS = count()
 
 _TRACED = """
 SELECT stories.origin, coalesce(passed.place, raw.place), leader.place, leader.kafka_ms, stories.event_id,
@@ -75,6 +84,37 @@ def event_columns(plan: AggregatePlan, rows: pa.RecordBatch) -> EventColumns:
     amounts = unpacked_column(rows["amounts"])
     values = {name: [*map(itemgetter(at), amounts)] for at, name in enumerate(amount_names(plan))}
     return EventColumns(plan, rows["time_ms"].to_numpy().tolist(), values)
+
+
+def read_again(
+    table: FateTable, log: KafkaLog, query: str, on_progress: OnProgress
+) -> Iterator[tuple[list[Message], list[Row]]]:
+    """Read the records at the places in the first column of a query, in order. Each part comes with its rows.
+
+    A record with several rows comes several times. One that Kafka has deleted is left out. Raises SurecountError.
+    """
+    database, name = table.database, f"read_again_{next(_READINGS)}"
+    database.run(f"CREATE TABLE {name} AS {query}")
+    [total], done = database.row(f"SELECT count(*) FROM {name}"), 0
+    for page in database.pages(f"FROM {name} ORDER BY 1", _READ_AT_ONCE):
+        places = np.array([row[0] for row in page], np.int64)
+        ends = [*(np.flatnonzero(np.diff(places) > _NEAR) + 1).tolist(), len(page)]
+        for first, end in pairwise([0, *ends]):
+            yield from _read_stretch(table, log, page[first:end])
+        on_progress(done := done + len(page), total)
+    database.run(f"DROP TABLE {name}")
+
+
+def _read_stretch(table: FateTable, log: KafkaLog, rows: Sequence[Row]) -> Iterator[tuple[list[Message], list[Row]]]:
+    topic, partition, first = table.places.position(rows[0][0])
+    by_offset: defaultdict[int | None, list[Row]] = defaultdict(list)
+    for row in rows:
+        by_offset[first + row[0] - rows[0][0]].append(row)
+    at, last = (topic, partition), first + rows[-1][0] - rows[0][0]
+    for run in log.read({at: (max(first, log.begins([at])[at]), last + 1)}):
+        found = [(message, row) for message in run.messages for row in by_offset.get(message.offset(), ())]
+        if found:
+            yield [message for message, _ in found], [row for _, row in found]
 
 
 def lacks_fates(table: FateTable) -> bool:

@@ -5,14 +5,12 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from dataclasses import dataclass, field
 
-from surecount.audit.records.rules import Envelope
-from surecount.fates.records.batches import Batch
 from surecount.fates.records.engine_judge import EngineJudge
 from surecount.fates.records.events import Event
-from surecount.fates.rejects.duplicates import parts
-from surecount.fates.rejects.event_ids import replayed_ms
-from surecount.fates.rejects.open_items import OpenItems, Selection
-from surecount.fates.rejects.reading import REASONS, Reject
+from surecount.fates.rejects.event_ids import batch_of_rejects, replayed_ms
+from surecount.fates.rejects.open_items import OpenItems
+from surecount.fates.rejects.reading import REASONS, parts
+from surecount.fates.rejects.table import Selection
 from surecount.fates.rejects.targets import ONLY_WHEN_NAMED
 from surecount.history.journal.log import Journal
 from surecount.history.outputs.totals import Total
@@ -46,7 +44,9 @@ def accepted_rejects(pipeline: Pipeline, history: History, journal: Journal, *, 
         judge = judge or EngineJudge(pipeline, pipeline.spec())
         rows: set[int] = set()
         events: defaultdict[str, list[Event]] = defaultdict(list)
-        for row, event in judge.events(_batch_of(rejects), judge.plans):
+        for row, event in judge.events(
+            batch_of_rejects(rejects, [*map(replayed_ms, rejects)], judge.spec), judge.plans
+        ):
             rows.add(row)
             events[event.aggregate].append(event)
         accepted.reasons.update(rejects[row].reason for row in rows)
@@ -55,11 +55,3 @@ def accepted_rejects(pipeline: Pipeline, history: History, journal: Journal, *, 
             added = Total.of_events(own).minus(nothing)  # only its count and its sums
             accepted.totals[name] = accepted.totals[name].joined(added) if name in accepted.totals else added
     return accepted
-
-
-def _batch_of(rejects: list[Reject]) -> Batch:
-    envelopes = [
-        Envelope(reject.key, dict(reject.own_headers), reject.header("topic"), reject.number("partition") or 0, 0)
-        for reject in rejects
-    ]
-    return Batch([reject.value for reject in rejects], [*map(replayed_ms, rejects)], envelopes)

@@ -18,11 +18,11 @@ from surecount.cluster.kafka import topics
 from surecount.cluster.kafka.ranges import Ranges
 from surecount.cluster.kafka.reader import offset_of, partition_of
 from surecount.engine.windowing import window_bounds
-from surecount.fates.rejects.duplicates import parts
-from surecount.fates.rejects.event_ids import EventIds, stated_ms
-from surecount.fates.rejects.event_windows import EventWindows
+from surecount.fates.records.engine_judge import EngineJudge
+from surecount.fates.rejects.event_ids import EventIds, batch_of_rejects, stated_ms
 from surecount.fates.rejects.of_period import outstanding
 from surecount.fates.rejects.origins import as_rejected
+from surecount.fates.rejects.reading import parts
 from surecount.history.deletions.retention import MAX_CLOCK_SKEW_MS, first_timestamps
 from surecount.history.dropped import DIFFERING, DUPLICATE, KEPT
 from surecount.history.journal.entries import Cut, Span, offsets
@@ -187,10 +187,10 @@ class TopicWitness:
     def _count(self, messages: Iterable[Message]) -> Counter[Span]:
         """The number of events in each window."""
         pipeline = self._pipeline
-        windows, later = EventWindows(pipeline), Counter[Span]()
+        judge, later = EngineJudge(pipeline, pipeline.spec()), Counter[Span]()
         for records in parts(as_rejected(pipeline, message) for message in messages):
-            for events in windows.of(records, [*map(stated_ms, records)]):
-                later.update(Span(event.aggregate, event.start, event.end) for event in events)
+            events = judge.events(batch_of_rejects(records, [*map(stated_ms, records)], judge.spec), judge.plans)
+            later.update(Span(event.aggregate, event.start, event.end) for _, event in events)
         return later
 
 

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 
 from surecount.engine.fields.times import to_rfc3339
 from surecount.fates.rejects.dismiss import dismiss
-from surecount.fates.rejects.open_items import Selection
+from surecount.fates.rejects.table import Selection
 from tests.drills.clock import AHEAD_S, PIPELINE, end_taskmanager
 from tests.drills.scene import Scene
 from tests.drills.traffic import producer

@@ -65,7 +65,9 @@ FAULTS = {
         "len(present.entries) != len(seen.entries) or entry.number != len(present.entries) + 1",
         "False",
     ),
-    "replay_sends_recounted_events": Planted("surecount.fates.rejects.amended", "if journal.recounts:", "if False:"),
+    "replay_sends_recounted_events": Planted(
+        "surecount.fates.rejects.event_search", "self._database.run(states.RECOUNTED_IN)", "pass"
+    ),
     "ingest_ignores_recounts": Planted("surecount.udfs.deduplicate", "self._log(bucket).admit(*counted,", "(*counted,"),
     "close_ignores_old_rejects": Planted(
         "surecount.history.evidence.whole", "if spans := rejects.too_old:", "if spans := []:"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import random
+from contextlib import nullcontext
 from dataclasses import replace
 from pathlib import Path
 
@@ -13,7 +14,8 @@ from surecount import testing
 from surecount.errors import SurecountError
 from surecount.fates.rejects import reading
 from surecount.fates.rejects.event_ids import EventIds
-from surecount.fates.rejects.open_items import Item, State
+from surecount.fates.rejects.open_items import Item
+from surecount.fates.rejects.states import State
 from surecount.feed.spool.run import Options, Spool
 from surecount.model.config.stored import config_of
 from surecount.model.registry.client import Client
@@ -71,8 +73,9 @@ def test_rejects_are_decoded_and_still_listed_without_the_registry(
 ) -> None:
     know(monkeypatch, order_schema("avro"))
     values = [b"\0\0\0\0\x07" + avro_of(ORDER | {"ratio": float("nan")}), b"\0\0\0\0\x07\xff", None]
-    items = [Item(reading.Reject(0, at, 0, None, value, ()), State.OPEN, [], []) for at, value in enumerate(values)]
-    monkeypatch.setattr("surecount.cli.rejects._items", lambda *_: items)
+    items = [Item(reading.Reject(0, at, 0, None, value, ()), State.OPEN, []) for at, value in enumerate(values)]
+    monkeypatch.setattr("surecount.cli.rejects._selected", lambda *_: nullcontext())
+    monkeypatch.setattr("surecount.fates.rejects.listing.newest", lambda *_, **__: items)
     monkeypatch.setattr("surecount.cli.rejects.followed", lambda pipeline: pipeline)
     file = written(tmp_path, "avro")
     assert 'value {"at": "2023-11-14T22:13:20Z", "customer": "ada"' in invoke("rejects", "list", file)
