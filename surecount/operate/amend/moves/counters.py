@@ -53,12 +53,9 @@ class Counters:
         self._of_versions: dict[int, EngineJudge] = {}
         self._of_recounts: dict[int, EngineJudge] = {}
         self._newest: list[tuple[Recount, list[Span]]] = []
-        left = [*spans]
         for recount in reversed(journal.recounts):
-            rest = _apart_from(left, recount.spans)
-            if own := _apart_from(left, rest):
+            if own := _apart_from(spans, _apart_from(spans, journal.held_spans[recount.number])):
                 self._newest.append((recount, own))
-            left = rest
 
     @property
     def has_unlisted(self) -> bool:
