@@ -125,9 +125,13 @@ with session.Session("clickhouse") as server:
         server.query(statement)
     def ask(question):
         return json.loads(str(server.query(question, "JSONCompact")))["data"]
+    # chdb does not poll in the background, so run the query of the materialized view by hand.
+    [[loading]] = ask("SELECT as_select FROM system.tables WHERE name = 'loading'")
+    server.query("DROP VIEW loading")
+    server.query("SET stream_like_engine_allow_direct_select = 1, stream_poll_timeout_ms = 8000")
     until = time.monotonic() + 90
     while int(ask("SELECT count() FROM versions WHERE count = 0")[0][0]) == 0 and time.monotonic() < until:
-        time.sleep(0.5)
+        server.query(f"INSERT INTO versions {loading}")
     print(json.dumps(ask("SELECT customer, window_date, tokens, price, window_start FROM totals ORDER BY ALL")))
 """
 
