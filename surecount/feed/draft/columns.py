@@ -48,6 +48,11 @@ def text_of(value: Value) -> str:
     return value.decode() if isinstance(value, bytes) else value if isinstance(value, str) else ""
 
 
+def words_of(name: str) -> list[str]:
+    """The words of a name, in lower case: ``BilledCost`` and ``billed_cost`` have the same."""
+    return [word.lower() for word in _WORD.findall(name)]
+
+
 @dataclass(eq=False)
 class Column:
     """A field with its ``values`` that are not null, and the numbers of their ``rows``, among ``total`` records.
@@ -95,8 +100,8 @@ class Column:
 
     @cached_property
     def words(self) -> list[str]:
-        """The words of the last name, in lower case: ``BilledCost`` and ``billed_cost`` have the same."""
-        return [word.lower() for word in _WORD.findall(self.parts[-1])]
+        """The words of the last name."""
+        return words_of(self.parts[-1])
 
     @cached_property
     def counts(self) -> Counter[Value]:

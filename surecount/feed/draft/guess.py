@@ -17,6 +17,7 @@ from surecount.feed.draft import (
     changes,
     id_checks,
     measures,
+    meters,
     row_checks,
     sum_checks,
     table_options,
@@ -315,6 +316,11 @@ class _Guess:
             self._source.remark("topics", repeat.text)
         if not (ids or repeated):
             self._note_equal_records()
+        if mixed := meters.mixed(sums, keys, self._unused()):
+            names = ", ".join(name[:40] for name in mixed.meters[:5])
+            options = " ".join(f"--key {shlex.quote(key.name)}" for key in (*keys, mixed.field))
+            fact = f"{mixed.field.name} seems to name meters, and {mixed.amount.name} adds them up: {names}"
+            self._doubt("key", keys, f"{fact}. To keep them apart, give {options}.")
         for text in row_checks.taking_back(sums, keys, self._unused()):
             self._doubt("key", keys, text)
         # The updates of a table are filtered, and records with an event id are told apart by it.

@@ -12,7 +12,7 @@ from surecount.model.spec import MAX_DIGITS
 _KEY_WORDS = (
     {"customer", "tenant", "subject"},
     {"service", "product", "model", "meter"},
-    {"account", "user", "client", "org", "organization", "project", "sensor", "station", "device"},
+    {"account", "subscription", "user", "client", "org", "organization", "project", "sensor", "station", "device"},
     {"type", "kind", "category", "event", "action"},
     {"status", "method", "region", "country", "host", "source"},
 )
@@ -21,6 +21,10 @@ _AMOUNT_WORDS = {
     "amount", "cost", "price", "revenue", "fare", "fee", "tax", "tip", "total", "value", "cents", "quantity", "qty",
     "count", "units", "tokens", "bytes", "size", "duration", "seconds", "usage", "kwh", "clicks", "views",
     "gross", "consumption",
+}  # fmt: skip
+_MONEY_WORDS = {
+    "cost", "costs", "price", "revenue", "fare", "fee", "tax", "tip", "cents", "gross", "net", "spend", "charge", "usd",
+    "eur",
 }  # fmt: skip
 _LABEL_WORDS = {
     "id", "uuid", "key", "code", "status", "type", "no", "nr", "number", "index", "column", "seq", "offset", "version",
@@ -54,6 +58,11 @@ def has_label_name(column: Column) -> bool:
 def is_amount(column: Column) -> bool:
     """Whether a field's name says that it can be added up."""
     return not _AMOUNT_WORDS.isdisjoint(column.words) and _RATIO_WORDS.isdisjoint(column.words) and not is_label(column)
+
+
+def is_money(column: Column) -> bool:
+    """Whether a field's name says that it holds money."""
+    return not _MONEY_WORDS.isdisjoint(column.words)
 
 
 def names_a_party(column: Column) -> bool:

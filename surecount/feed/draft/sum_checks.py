@@ -20,6 +20,7 @@ Ints = NDArray[np.int64]
 _FEWEST_RISES = 3
 _RISES_OF_A_COUNTER = 10
 _RISES_PER_RESET = 10
+_RISES_OF_STEPS = 2
 _OF_ONE_REQUEST = {"sc-bytes", "cs-bytes", "time-taken"}
 """Amounts that the W3C log format defines for a single request."""
 _MOST_SERIES_FIELDS = 8
@@ -29,6 +30,7 @@ _MOST_COPIES = 10
 _MOST_REMARKS = 3
 _ID_NAME = re.compile(r"(id|uuid|guid|ulid)\d*")
 _OF_EVENTS = "event|request|req|message|msg|transaction|txn?|order|invoice|call|response|trace"
+_OF_STEPS = re.compile(f"{_OF_EVENTS}|run|job|task|session|conversation|thread|parent")
 _GLUED_ID_NAME = re.compile(f"({_OF_EVENTS})id")
 _EVENT_ID_PATH = re.compile(rf"(?i)({_OF_EVENTS})[\W_]?id$")
 _WEAK_ID_WORDS = {"key", "no", "nr", "number", "ref", "reference", "hash", "token"}
@@ -83,7 +85,8 @@ def counters(
     for column in sums:
         readings = _readings(column, rows)[by_time]
         for group, (places, series_numbers) in neighbours.items():
-            if (rises := _rises(readings[places], series_numbers)) >= _FEWEST_RISES:
+            rises = _rises(readings[places], series_numbers, _ordinary_rises(column, group))
+            if rises >= _FEWEST_RISES:
                 within = f" for each {' and '.join(field.name for field in group)}" if group else ""
                 text = (
                     f"{column.name} only rises{within}, as a counter does. If it is one, its sum means nothing: the "
@@ -119,12 +122,31 @@ def _neighbours(codes: Sequence[Ints], rows: int) -> tuple[Ints, Ints]:
     return places, combined[places]
 
 
-def _rises(readings: NDArray[np.float64], series: Ints) -> int:
-    """How often readings rise within their series; 0 if they also fall. A counter may be reset now and then."""
+def _ordinary_rises(amount: Column, group: Sequence[Column]) -> int:
+    """How often an amount may rise in each series without being a counter.
+
+    The steps of a trace or an order come in a fixed order, often the cheap ones first. And a price goes up one day.
+    """
+    for field in group:
+        is_of_steps = _is_like_an_id(field) or any(map(_OF_STEPS.fullmatch, field.words))
+        if is_of_steps and not measures.names_a_party(field):
+            return _RISES_OF_STEPS
+    return int(measures.is_money(amount))
+
+
+def _rises(readings: NDArray[np.float64], series: Ints, ordinary: int) -> int:
+    """How often readings rise within their series, beyond the ``ordinary`` rises of each; 0 if they also fall.
+
+    A counter may be reset now and then.
+    """
     is_read = np.isfinite(readings)
-    steps = np.diff(readings[is_read])[np.diff(series[is_read]) == 0]
-    rises, falls = int((steps > 0).sum()), int((steps < 0).sum())
-    return rises if rises >= _RISES_PER_RESET * falls else 0
+    readings, series = readings[is_read], series[is_read]
+    steps = np.where(np.diff(series) == 0, np.diff(readings), 0)
+    if (steps > 0).sum() < _RISES_PER_RESET * (steps < 0).sum():
+        return 0
+    # After a 0, a reading and an amount are the same number, so that rise tells nothing.
+    _, rises = np.unique(series[1:][(steps > 0) & (readings[:-1] != 0)], return_counts=True)
+    return int(np.maximum(rises - ordinary, 0).sum())
 
 
 def repeated_ids(

@@ -41,6 +41,11 @@ def varying(column: Column) -> list[str]:
     return texts if len(texts) > 1 and (_is_named_so(column) or _are_units(texts)) else []
 
 
+def is_unit(word: str) -> bool:
+    """Whether a word in lower case is a unit of measure, such as ``gb`` or ``seconds``."""
+    return bool(re.fullmatch(_MEASURE, word))
+
+
 def _is_named_so(column: Column) -> bool:
     words = column.words
     names_currency = bool(_CURRENCY_NAME.search(column.parts[-1])) and "concurrency" not in column.parts[-1].lower()

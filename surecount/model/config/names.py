@@ -35,8 +35,9 @@ class _Name:
 
 _PART = r"[^.'\"\[\]\\`\s\x00-\x1f\x7f-\x9f]+"
 
+PIPELINE_NAME = r"[a-z][a-z0-9_-]{0,62}"
 PipelineName = Annotated[
-    str, _Name(r"[a-z][a-z0-9_-]{0,62}", "a name has up to 63 letters a-z, digits, - and _, and begins with a letter")
+    str, _Name(PIPELINE_NAME, "a name has up to 63 letters a-z, digits, - and _, and begins with a letter")
 ]
 # Without dots: a dot separates the name from what follows in topics and transactional ids.
 PathwayName = PipelineName

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable
 from dataclasses import replace
 from typing import Any, NamedTuple, Self
@@ -17,7 +18,7 @@ from surecount.model.config.base import Model, is_stored
 from surecount.model.config.field_conflicts import check_format, check_names, check_nesting, check_types
 from surecount.model.config.generations import default_topic, in_generation
 from surecount.model.config.job import Job
-from surecount.model.config.names import PipelineName, TopicName
+from surecount.model.config.names import PIPELINE_NAME, PipelineName, TopicName
 from surecount.model.config.once import once
 from surecount.model.config.running import Checkpoint, Performance, State
 from surecount.model.config.sink import Sink
@@ -121,11 +122,14 @@ class Pipeline(Model):
     @model_validator(mode="before")
     @classmethod
     def _default_topics(cls, data: Any) -> Any:
-        if isinstance(data, dict) and isinstance(data.get("name"), str):
+        if isinstance(data, dict):
+            # A wrong name has its own error. The topics that are named after it would each repeat that.
+            name = data.get("name")
+            name = name if isinstance(name, str) and re.fullmatch(PIPELINE_NAME, name) else "unnamed"
             kinds = [kind for kind, setting in Topics.model_fields.items() if setting.is_required()]
             aggregates = data["aggregate"] if isinstance(data.get("aggregate"), list) else []
             kinds += ["running"] if any(_given(one, "running") is not None for one in aggregates) else []
-            defaults = {kind: default_topic(data["name"], data.get("generation", 1), kind) for kind in kinds}
+            defaults = {kind: default_topic(name, data.get("generation", 1), kind) for kind in kinds}
             given = data.get("topics", {})
             if isinstance(given, dict):
                 data = {**data, "topics": {**defaults, **given}}

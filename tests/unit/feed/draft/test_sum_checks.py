@@ -164,3 +164,35 @@ def test_an_id_whose_records_differ_is_not_suggested_for_copies():
     )
     remark = said(drafted(REPEATS["growing reports"][0]).source, "topics")
     assert "no copies: --event-id msgid would count only the first" in remark and "give" not in remark
+
+
+CENTS = [7, 2, 11, 4, 9, 1, 12, 5, 3, 10, 6, 8]
+
+
+def steps(series, amount, *first):
+    """Each series has the same cheap steps, and then a dear one."""
+    return [
+        {"customer": "c", series: f"s{number}", amount: value}
+        for number, cents in enumerate(CENTS)
+        for value in (*first, cents / 100)
+    ]
+
+
+@pytest.mark.parametrize(
+    "records",
+    [
+        steps("trace_id", "total_cost", 0),
+        steps("trace_id", "total_cost", 0, 0, 0.001),
+        steps("run", "duration", 0.001, 0.002),
+        steps("user", "duration", 0),
+        steps("user", "price", 0.005, 0.005),
+    ],
+)
+def test_amounts_that_rise_once_or_twice_in_each_series_are_no_counter(records):
+    assert "counter" not in said(drafted(records).aggregate, "sum")
+
+
+def test_two_readings_of_each_device_and_a_sessions_growing_cost_are_counters():
+    assert "kwh only rises for each device" in asked(steps("device", "kwh", 0.001))
+    growing = [{"customer": "c", "session_id": f"s{s}", "cost": n * s} for n in range(1, 9) for s in (1, 9, 5)]
+    assert "cost only rises for each session_id" in asked(growing)

@@ -55,3 +55,13 @@ def test_a_wrong_aggregate_name_is_refused(name: str) -> None:
     data = {"name": "n", "source": {"topics": ["in"]}, "aggregate": [{"name": name, "key": ["k"], "window": "1 min"}]}
     with pytest.raises(SurecountError, match="an aggregate's name has up to 63 letters a-z, digits and _"):
         config.parse(data, "n.toml")
+
+
+@pytest.mark.parametrize("name", [{"name": "My Meter"}, {"name": "zähler"}, {"name": "m" * 300}, {"name": 7}, {}])
+def test_an_invalid_name_is_one_error(name):
+    aggregate = {"name": "total", "key": ["customer"], "window": "1 h", "running": "10 s"}
+    rest = {"source": {"topics": ["in"]}, "aggregate": [aggregate]}
+    with pytest.raises(SurecountError) as refusal:
+        config.parse(name | rest, "shop.toml")
+    [error] = refusal.value.message.splitlines()
+    assert error.startswith("shop.toml: name ")
