@@ -14,6 +14,7 @@ from typing import Annotated, Any
 import typer
 from pydantic import ValidationError
 
+from surecount._util import text_files
 from surecount._util.garbage import rare_garbage_collection
 from surecount._util.without_pandas import without_pandas
 from surecount.cli import templates
@@ -104,6 +105,8 @@ def new(
     guess could move a number, it exits with 1 and names the options that decide it. Without a sample, it writes an
     example, and a decode function for records that are not JSON.
 
+    To log in to Kafka, first write NAME.toml with only the tables kafka and kafka.security. The draft completes it.
+
     For a topic of Avro, Protobuf or JSON Schema, give --registry. The schemas then decide types and optional fields.
     """
     config.check_name(name)
@@ -129,19 +132,19 @@ def new(
     if file is None and topic is None:
         written, following = templates.write(folder, name), f"surecount check {quoted}"
     else:
-        templates.refuse_existing([target])
-        servers = servers or _local_servers(directory)
+        kafka, connection = _connection(target, servers, directory)
         with without_pandas(), rare_garbage_collection():
             with err.status("reading the sample"):
                 if topic is not None:
-                    sample = samples.of_topic(Kafka(bootstrap_servers=servers), topic, known)
-                    following = f"surecount submit {quoted}"
+                    sample = samples.of_topic(kafka, topic, known)
+                    following = f"surecount deploy {quoted}"
                 else:
                     sample = samples.of_file(None if file == Path("-") else file, reading)
                     following = f"surecount run {quoted} {shlex.quote(str(file))}{sample.reading}"
-            content = _drafted(name, servers, topic or f"{name}.events", sample, wishes)
+            content = _drafted(name, kafka.bootstrap_servers, topic or f"{name}.events", sample, wishes, connection)
             del sample  # or else the next search for garbage goes through all its values
-        written = templates.write_all({target: content})
+        templates.write_file(target, content)
+        written = [target]
     schema = folder / "pipeline.schema.json"
     schema.write_text(json.dumps(config.json_schema(), indent=2) + "\n", encoding="utf-8")
     out.print(*(f"wrote {path}" for path in (*written, schema)), f"next: {following}", sep="\n", soft_wrap=True)
@@ -158,6 +161,17 @@ def _registry(**options: str | Path | None) -> Registry | None:
         raise SurecountError(f"--registry: {error.errors()[0]['msg'].removeprefix('Value error, ')}") from None
 
 
+def _connection(target: Path, servers: str | None, directory: Path) -> tuple[Kafka, str]:
+    """Return the draft's cluster, and the text of ``target`` if the user has begun it with that cluster."""
+    kafka = config.load_connection(target) if target.exists() else None
+    if kafka is None:
+        templates.refuse_existing([target])
+        return Kafka(bootstrap_servers=servers or _local_servers(directory)), ""
+    if servers:
+        raise SurecountError(f"--bootstrap-servers: {target} names the cluster already", "leave the option out")
+    return kafka, text_files.read(target)
+
+
 def _local_servers(directory: Path) -> str:
     if Layout(directory).stack_file.exists():
         from surecount.cluster.local.stack import Stack  # it takes long to import
@@ -167,7 +181,7 @@ def _local_servers(directory: Path) -> str:
     return Kafka().bootstrap_servers
 
 
-def _drafted(name: str, servers: str, topic: str, sample: Sample, wishes: Wishes) -> str:
+def _drafted(name: str, servers: str, topic: str, sample: Sample, wishes: Wishes, connection: str) -> str:
     """Return the text of a pipeline file, after printing its fields, its assumptions, and what it would reject."""
     draft = guess(sample, wishes, topic)
     content = text.pipeline_file(name, servers, sample, draft)
@@ -195,4 +209,5 @@ def _drafted(name: str, servers: str, topic: str, sample: Sample, wishes: Wishes
     rejected = tried(pipeline, [RawRecord(value, ms, headers=its) for value, ms, its in first])
     if rejected.count:
         out.print(str(rejected), style="yellow", soft_wrap=True)
-    return content
+    # The user's table joins last, since it may have variables, which only a loaded file expands.
+    return text.pipeline_file(name, servers, sample, draft, connection)

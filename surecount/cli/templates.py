@@ -107,9 +107,14 @@ def write_all(files: Mapping[Path, str]) -> list[Path]:
     """Write new files; raise SurecountError if one exists or cannot be written."""
     refuse_existing(files)
     for path, text in files.items():
-        try:
-            path.parent.mkdir(parents=True, exist_ok=True)
-            path.write_text(text, encoding="utf-8")
-        except OSError as error:
-            raise SurecountError(f"{path}: {error.strerror}", "choose another --folder") from error
+        write_file(path, text)
     return list(files)
+
+
+def write_file(path: Path, text: str) -> None:
+    """Write or replace a file; raise SurecountError if it cannot be written."""
+    try:
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text(text, encoding="utf-8")
+    except OSError as error:
+        raise SurecountError(f"{path}: {error.strerror}", "choose another --folder") from error

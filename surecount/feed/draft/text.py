@@ -15,15 +15,18 @@ _WIDTH = 100
 _MOST_LISTED = 200
 
 
-def pipeline_file(name: str, servers: str, sample: Sample, draft: Draft) -> str:
-    """Return the TOML text, with remarks as comments and a list of the unused fields at its end."""
+def pipeline_file(name: str, servers: str, sample: Sample, draft: Draft, connection: str = "") -> str:
+    """Return the TOML text, with remarks as comments and a list of the unused fields at its end.
+
+    ``connection`` is the user's own text of ``[kafka]``. It replaces ``servers``.
+    """
     options = f" Send such files with{sample.reading}." if str(sample.reading) else ""
     lines = [
         "#:schema ./pipeline.schema.json",
         *_comment(f"Drafted from {sample}.{options}"),
         f"name = {toml_value(name)}",
     ]
-    lines += _table("[kafka]", Table({"bootstrap_servers": servers}))
+    lines += ["", connection.strip()] if connection else _table("[kafka]", Table({"bootstrap_servers": servers}))
     lines += _table("[source]", draft.source)
     if sample.registry is not None:
         lines += _table("[source.registry]", Table(sample.registry.model_dump(exclude_none=True)))

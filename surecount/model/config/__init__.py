@@ -1,7 +1,7 @@
 """Pipeline files: the model, its defaults, and loading with clear errors."""
 
 from surecount.model.config.job import Job, JobKind
-from surecount.model.config.loading import check_name, json_schema, load, parse, resolve
+from surecount.model.config.loading import check_name, json_schema, load, load_connection, parse, resolve
 from surecount.model.config.pipeline import Pipeline
 from surecount.model.config.security import Security
 from surecount.model.config.sink import LARGEST_RECORD
@@ -26,6 +26,7 @@ __all__ = [
     "format_duration",
     "json_schema",
     "load",
+    "load_connection",
     "parse",
     "parse_duration",
     "parse_size",

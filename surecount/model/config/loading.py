@@ -5,7 +5,8 @@ from __future__ import annotations
 import json
 import os
 import tomllib
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from functools import partial
 from os import PathLike
 from pathlib import Path
@@ -17,9 +18,10 @@ from surecount import pipelines
 from surecount._util import text_files
 from surecount.errors import SurecountError
 from surecount.model.config import python_files, variables
-from surecount.model.config.base import STORED, files_in
+from surecount.model.config.base import STORED, Model, files_in
 from surecount.model.config.names import PipelineName
 from surecount.model.config.pipeline import Pipeline
+from surecount.model.config.source import Kafka
 
 
 def load(path: Path) -> Pipeline:
@@ -27,11 +29,36 @@ def load(path: Path) -> Pipeline:
 
     Raises SurecountError that names the file, the setting and its value.
     """
-    try:
+    with _reading(path):
         if path.suffix == ".py":
             return from_python(python_files.run_file(path))
         text = text_files.read(path)
         data = json.loads(text) if path.suffix == ".json" else tomllib.loads(text)
+    with files_in(path.parent):
+        return _from_file(data, lambda _: str(path))
+
+
+def load_connection(path: Path) -> Kafka | None:
+    """Return the cluster of a TOML file that has only ``[kafka]``, or None if it has more. Raises SurecountError."""
+    with _reading(path):
+        data = tomllib.loads(text_files.read(path))
+    if data.keys() != {"kafka"}:
+        return None
+    try:
+        with files_in(path.parent):
+            return _Connection.model_validate(_expanded(data, lambda _: str(path))).kafka
+    except ValidationError as error:
+        raise SurecountError("\n".join(_explain(str(path), entry) for entry in _relevant(error))) from error
+
+
+class _Connection(Model):
+    kafka: Kafka
+
+
+@contextmanager
+def _reading(path: Path) -> Iterator[None]:
+    try:
+        yield
     except OSError as error:
         raise SurecountError(
             f"{path}: {error.strerror or error}", "`surecount new NAME` writes a pipeline file to start from"
@@ -43,8 +70,6 @@ def load(path: Path) -> Pipeline:
     except (tomllib.TOMLDecodeError, json.JSONDecodeError) as error:
         kind = "JSON" if path.suffix == ".json" else "TOML"
         raise SurecountError(f"{path}: not valid {kind}: {error}") from error
-    with files_in(path.parent):
-        return _from_file(data, lambda _: str(path))
 
 
 def from_python(pipeline: pipelines.Pipeline) -> Pipeline:
@@ -54,13 +79,16 @@ def from_python(pipeline: pipelines.Pipeline) -> Pipeline:
 
 
 def _from_file(data: dict[str, Any], origin_of: Callable[[python_files.Location], str]) -> Pipeline:
+    return _validate(_expanded(data, origin_of), origin_of, stored=False)
+
+
+def _expanded(data: dict[str, Any], origin_of: Callable[[python_files.Location], str]) -> Any:
     try:
-        data = variables.expanded(data, os.environ)
+        return variables.expanded(data, os.environ)
     except RecursionError:
         raise SurecountError(f"{origin_of(())}: its arrays or tables are nested too deeply") from None
     except variables.VariableError as error:
         raise SurecountError(f"{origin_of(error.location)}: {_setting_at(error.location)}: {error}") from error
-    return _validate(data, origin_of, stored=False)
 
 
 def resolve(pipeline: pipelines.Pipeline | str | PathLike[str]) -> tuple[Pipeline, Path]:
