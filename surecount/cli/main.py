@@ -71,16 +71,20 @@ COMMANDS = {
 }
 """Each command's function or :class:`typer.Typer` in ``surecount.cli``, and the first line of its help."""
 
-_GROUPS = {
-    "Write a pipeline": ("new", "check", "test", "run", "size", "topics", "acls"),
-    "Run a local stack": ("up", "down", "demo"),
-    "Send records": ("send", "spool", "generate"),
-    "Run jobs": ("deploy", "submit", "jobs", "stop", "start", "rescale", "upgrade", "remove"),
-    "Read results": ("serve", "watch", "view", "query", "outbox", "rejects"),
-    "Answer for a number": ("explain", "recount", "void", "close", "periods", "journal"),
-    "Check health": ("status", "doctor", "audit", "monitor", "chaos"),
-    "Keep state": ("savepoint", "snapshots", "backup", "recover", "rebuild"),
+GROUPS = {
+    "Everyday commands": (
+        *("new", "check", "deploy", "serve", "query", "rejects"),
+        *("close", "periods", "outbox", "explain", "void", "doctor"),
+    ),
+    "Try and test": ("run", "test", "up", "down", "demo", "generate", "chaos"),
+    "Send records": ("send", "spool"),
+    "Prepare a cluster": ("size", "topics", "acls"),
+    "Look closer": ("status", "audit", "journal", "watch", "jobs", "view", "monitor"),
+    "Control jobs": ("stop", "start", "rescale", "remove"),
+    "Single steps of deploy": ("submit", "upgrade", "recount", "rebuild"),
+    "Keep state": ("savepoint", "snapshots", "backup", "recover"),
 }
+"""The order of ``--help``, and of the reference of commands."""
 _LONG = {
     *("up", "run", "demo", "chaos", "submit", "stop", "start", "savepoint", "rescale", "upgrade", "backup", "recover"),
     *("deploy", "rebuild", "audit", "explain", "void", "recount", "close", "doctor", "remove"),
@@ -131,7 +135,7 @@ class _Commands(TyperGroup):
     """All commands, as names and summaries until one is called."""
 
     def __init__(self, **options: Any) -> None:
-        groups = {name: title for title, names in _GROUPS.items() for name in names if name in COMMANDS}
+        groups = {name: title for title, names in GROUPS.items() for name in names if name in COMMANDS}
         summaries = {
             name: TyperCommand(name, help=COMMANDS[name][1], rich_help_panel=groups.get(name))
             for name in {**groups, **COMMANDS}

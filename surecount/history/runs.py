@@ -94,7 +94,7 @@ def runs_of(pipeline: Pipeline, flink: Flink) -> Runs:
         if not (runs := lineage(folders.begun(Ledger(folders.savepoints, job.name).runs()))):
             raise SurecountError(
                 f"the run ledger has no run of {job.name}, so there is nothing to recount",
-                "start the pipeline with `surecount submit`, or name its cluster with --dir or --flink",
+                "start the pipeline with `surecount deploy`, or name its cluster with --dir or --flink",
                 exit_code=1,
             )
         found.append(runs)

@@ -107,7 +107,7 @@ class Reading:
         if missing := [name for name in (*topics.inputs, *self._written) if name not in counts]:
             raise SurecountError(
                 f"no such topic at {pipeline.kafka.bootstrap_servers}: {', '.join(missing)}",
-                "`surecount submit` creates the topics of a pipeline",
+                "`surecount deploy` creates the topics of a pipeline",
             )
 
         def partitions(names: Collection[str]) -> list[TopicPartition]:

@@ -118,7 +118,7 @@ class Answers:
             "; ".join(
                 f"{one.breaker.reason}, since {one.breaker.since}" for one in self._members if one.breaker.reason
             ),
-            "submit the pipeline if it is new, and start `surecount view PIPELINE`; or see `surecount doctor PIPELINE`",
+            "deploy the pipeline if it is new, and start `surecount view PIPELINE`; or see `surecount doctor PIPELINE`",
         )
 
     def _best(self, members: Sequence[_Member], work: Work) -> Answer | None:

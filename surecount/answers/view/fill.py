@@ -105,7 +105,7 @@ class Session:
         self._admin = Admin(pipeline.kafka)
         known = self._admin.topics(self._topics)
         if absent := [name for name in self._topics if name not in known]:
-            raise MissingError(f"{' and '.join(absent)} do not exist; `surecount submit` creates them")
+            raise MissingError(f"{' and '.join(absent)} do not exist; `surecount deploy` creates them")
         self._ids = self._admin.ids(self._topics)
         self.positions: dict[TopicPartition, Position] = {}
         self.missing: list[Missing] = []

@@ -173,7 +173,7 @@ def parse(
     if with_open and not any(one.running for one in pipeline.aggregate if one.name == found.name):
         raise BadQueryError(
             f"open: {found.name} has no running totals",
-            'set running = "10 s" in its [[aggregate]], run `surecount upgrade`, and restart the view',
+            'set running = "10 s" in its [[aggregate]], and run `surecount deploy`',
         )
     fields, span = _groups(found, group_by)
     if not 1 <= limit <= MAX_ROWS:

@@ -23,7 +23,7 @@ Role = Literal["jobs", "producer", "operator", "reader", "explain", "outbox", "r
 ROLES: dict[Role, str] = {
     "jobs": "the jobs on Flink",
     "producer": "`surecount generate`, `surecount send`, and your own producers",
-    "operator": "submit, start, stop, upgrade, doctor, audit, watch, rejects, backup, recover, recount, void and close",
+    "operator": "deploy, start, stop, doctor, audit, watch, rejects, backup, recover, recount, void and close",
     "reader": "`surecount view`, and your own readers of results, corrections and rejects",
     "explain": "`surecount explain`, and a view that explains its numbers; it shows raw records",
     "outbox": "`surecount outbox`, and programs that read an outbox, together with reader",
@@ -168,7 +168,7 @@ def _operator(pipeline: Pipeline) -> Iterator[Needed]:
     views = Right("group", f"{pipeline.name}.view.", ("Describe",), prefixed=True)
     yield of(pipeline.kafka, views, "doctor and monitor read the reports of `surecount view`")
     for topic in _output_topics(pipeline):
-        yield of(pipeline.kafka, Right("topic", topic, ("Create",)), "submit creates it")
+        yield of(pipeline.kafka, Right("topic", topic, ("Create",)), "deploy creates it")
         yield of(pipeline.kafka, Right("topic", topic, ("Read", "DescribeConfigs")), "audit reads it, doctor checks it")
     for topic in pipeline.published.values():
         yield of(pipeline.kafka, Right("topic", topic, ("Create", "Read", "DescribeConfigs")), "audit --view reads it")

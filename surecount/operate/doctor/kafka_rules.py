@@ -255,7 +255,7 @@ def _outputs_seen(facts: Facts, kafka: KafkaFacts) -> str:
         [f"{first_few(there)} keep all records" + (f" of up to {min(limits)} bytes" if limits else "")] if there else []
     )
     if missing:
-        seen.append(f"{first_few(missing)} do not exist yet; `surecount submit` creates them")
+        seen.append(f"{first_few(missing)} do not exist yet; `surecount deploy` creates them")
     return "; ".join(seen)
 
 

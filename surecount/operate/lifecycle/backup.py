@@ -244,7 +244,7 @@ class BackupRun:
             if changed := [plan.job.name for plan in plans if plan.changes]:
                 raise SurecountError(
                     f"the pipeline file or the code has changed since {', '.join(changed)} was started",
-                    "run `surecount upgrade` first, or back up with the old file and code",
+                    "run `surecount deploy` first, or back up with the old file and code",
                     exit_code=1,
                 )
 

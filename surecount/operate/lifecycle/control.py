@@ -210,7 +210,7 @@ class Control(Life):
         if cause := self.failing([job]).get(job):
             raise SurecountError(
                 f"{job.name} keeps failing: {cause}",
-                "it continues once the cause is gone; `surecount upgrade` restarts it with the present file and code",
+                "it continues once the cause is gone; `surecount deploy` restarts it with the present file and code",
                 exit_code=1,
             )
 

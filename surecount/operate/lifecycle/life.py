@@ -370,7 +370,7 @@ class Life:
         if has_other_settings or placement_rules.conflict(self._pipeline, job, last):
             self._on_note(
                 f"another command started run {last.number} of {job.name} with another version of the pipeline "
-                "file\n  → `surecount upgrade` applies the present version"
+                "file\n  → `surecount deploy` applies the present version"
             )
 
     def _wait_for_end(self, job: Job, job_id: str) -> float:

@@ -12,5 +12,5 @@ def test_usage_errors_exit_with_code_2(tmp_path: Path) -> None:
     assert "bad.toml: aggregate is missing" in output
     run_command(tmp_path, "nonsense", expect=2)
     shown = run_command(tmp_path, "--help")
-    assert "Write a pipeline" in shown
+    assert shown.index("Everyday commands") < shown.index(" deploy ") < shown.index("Try and test")
     assert "Commands" not in shown  # the title for commands without a group
