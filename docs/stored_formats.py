@@ -1,4 +1,4 @@
-"""Generate ``docs/reference/stored-formats.md`` from the version constants in the code."""
+"""Generate ``docs/internals/stored-formats.md`` from the version constants in the code."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from importlib import import_module
 from pathlib import Path
 from typing import NamedTuple
 
-PAGE = Path(__file__).parent / "reference" / "stored-formats.md"
+PAGE = Path(__file__).parent / "internals" / "stored-formats.md"
 _HEAD = """# Stored formats
 
 Each format that surecount stores has a version. This release reads all versions up to the one in this table. It may
@@ -52,7 +52,7 @@ FORMATS = (
     Format("a service's note on what it has followed", _MEMBER, "operate.lifecycle.what_runs"),
     Format("notes on compaction, in the run ledger", f"{_MEMBER} in each file", "history.evidence.input.compaction"),
     Format("backup", f"{_MEMBER} in `backup.json`", "operate.lifecycle.backup"),
-    Format("[entry of the journal](../contracts/journal.md#an-entry)", _MEMBER, "history.journal.entries"),
+    Format("[entry of the journal](journal.md#an-entry)", _MEMBER, "history.journal.entries"),
     Format("[statement](../contracts/statement.md)", f"{_MEMBER} in its first line", "history.periods.statement"),
     Format("note of the first run", _MEMBER, "history.evidence.input.cut_start"),
     Format("note of a removal", _MEMBER, "history.journal.removals"),
@@ -64,7 +64,7 @@ FORMATS = (
     Format("state of `audit --follow`", f"{_MEMBER} in its head", "audit.count.state"),
     Format("status of `audit --follow`", _MEMBER, "audit.count.state", "_STATUS_VERSION"),
     Format("ids and digests of `audit --follow`", f"{_MEMBER} in their heads", "audit.follow.shelf"),
-    Format("manifest of [subtotals](../internals/subtotals.md)", _MEMBER, "audit.subtotals.manifest"),
+    Format("manifest of [subtotals](subtotals.md)", _MEMBER, "audit.subtotals.manifest"),
     Format("count in subtotals", "part of each file's digest of the rules", "audit.subtotals.rules"),
     Format("timeline in subtotals", "`timeline` in each head", "audit.subtotals.timeline"),
     Format("landmarks of subtotals", f"{_MEMBER} in each file", "history.evidence.input.landmarks"),

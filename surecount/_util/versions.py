@@ -1,4 +1,4 @@
-"""The version markers of stored formats. docs/reference/stored-formats.md lists the formats."""
+"""The version markers of stored formats. docs/internals/stored-formats.md lists the formats."""
 
 from __future__ import annotations
 

@@ -1,69 +1,32 @@
 """The README and the guides print what they show. Most begin with the manual's meter, which has counted its history."""
 
-import shlex
+import re
 import sys
 
 import pytest
 
 from surecount._util.places import PROJECT
-from tests.simulation import commands
 from tests.simulation.flink.cluster import Cluster
 from tests.simulation.histories.rules import ms_of
 from tests.simulation.pipelines import forget_modules
 from tests.simulation.world import World
-from tests.support.pages import BLOCK, DOCS, Done, check, commands_of
+from tests.support.pages import BLOCK, DOCS, check, commands_of
+from tests.support.reader import Reader, shell_in
 
 ELSEWHERE = {"files", "producers", "pyflink", "applications", "change-data", "one-process"}
 """Guides whose commands need real processes, or that have a test of their own."""
 GUIDES = sorted({page.stem for page in DOCS.glob("guides/*.md")} - ELSEWHERE)
-MANUAL = "".join((DOCS / "manual" / name).read_text(encoding="utf-8") for name in ("start.md", "pipeline.md"))
-OF_THE_STACK = ("surecount up", "surecount down --purge")
-"""The manual runs them on a real stack."""
-
-
-def as_in_a_terminal(_process):
-    sys.stderr = sys.stdout  # until the command ends
-
-
-class Reader:
-    """Saves files and types commands, in a simulated world."""
-
-    def __init__(self, world, cluster):
-        self.world, self.cluster, self.last_word = world, cluster, ""
-
-    def save(self, name, text):
-        file = self.world.folder / name
-        file.parent.mkdir(parents=True, exist_ok=True)
-        file.write_text(text.replace("localhost:9092", self.cluster.bootstrap_servers), encoding="utf-8")
-        forget_modules(self.world.folder)
-
-    def type(self, command):
-        _, *arguments = shlex.split(command)
-        if arguments[0] == "query" or arguments[1:2] == ["take"]:  # in place of the reader's `serve`
-            file = next(word for word in arguments if word.endswith(".toml"))
-            assert commands.run(self.world, self.cluster, "view", file, "--once").code == 0
-        arguments = [self.last_word if word == "BATCH" else word for word in arguments]
-        done = commands.run(self.world, self.cluster, *arguments, prepare=as_in_a_terminal)
-        assert self.cluster.settle()
-        printed = done.out.replace(self.cluster.bootstrap_servers, "localhost:9092")
-        self.last_word = printed.rstrip().rpartition(" ")[2]  # `outbox take` ends with its batch
-        return Done(command, done.code, printed)
-
-    def follow(self, page):
-        for language, title, text in BLOCK.findall(page):
-            if title:
-                self.save(title, text)
-            for command, expected in commands_of(text) if language == "console" else ():
-                if command not in OF_THE_STACK:
-                    check(self.type(command), expected)
+MANUAL = "".join((DOCS / f"manual/{name}.md").read_text(encoding="utf-8") for name in ("start", "pipeline", "close"))
+TODAY_MS = ms_of("2026-04-06T09:00:00Z")
+QUICKSTART = (DOCS / "quickstart.md").read_text(encoding="utf-8")
 
 
 @pytest.fixture
 def reader(tmp_path, monkeypatch):
     monkeypatch.setattr(sys, "path", [*sys.path])
     monkeypatch.setattr(sys, "dont_write_bytecode", True)  # Python would miss an edit within a second
-    with World(1, tmp_path, ms_of("2026-04-06T09:00:00Z")) as world, Cluster(world) as cluster:
-        yield Reader(world, cluster)
+    with shell_in(tmp_path) as shell, World(1, tmp_path, TODAY_MS) as world, Cluster(world) as cluster:
+        yield Reader(world, cluster, shell)
     forget_modules(tmp_path)
 
 
@@ -73,7 +36,7 @@ def test_a_guide_prints_what_it_shows(guide, reader):
         if title:
             reader.save(title, text)
     check(reader.type("surecount send meter.toml history.jsonl --key customer --partitions 1"), [])
-    check(reader.type("surecount submit meter.toml"), [])
+    check(reader.type("surecount deploy meter.toml --yes"), [])
     reader.world.sleep(10)  # running totals may follow a checkpoint later than the offsets
     reader.follow((DOCS / "guides" / f"{guide}.md").read_text(encoding="utf-8"))
 
@@ -83,8 +46,55 @@ def test_a_page_without_the_meter_prints_what_it_shows(page, reader):
     reader.follow(page.read_text(encoding="utf-8"))
 
 
+@pytest.fixture
+def topic(reader, tmp_path):
+    """The quickstart's topic has its records, and the password is in place. Returns the page for this world."""
+    reader.save("records.jsonl", BLOCK.search(QUICKSTART)[3])
+    reader.save("producer.toml", BLOCK.search(MANUAL[MANUAL.index("```toml") :])[3].replace("meter.usage", "api.usage"))
+    check(reader.type("surecount send producer.toml records.jsonl --partitions 1"), [])
+    reader.save("kafka-password", "secret")
+    return QUICKSTART.replace("broker.example:9093", "localhost:9092").replace("/run/secrets", str(tmp_path))
+
+
+def test_the_quickstart_prints_what_it_shows(reader, topic):
+    """`serve --with-job` cannot run here, so its deploy stands in. tests/real/small_team runs the page as it is."""
+    page, replaced = re.subn(r"serve usage.toml --with-job .*\n…\njob: ", "deploy usage.toml --yes\n…\n", topic)
+    assert replaced == 1
+    reader.follow(page)
+
+
+@pytest.mark.usefixtures("topic")
+def test_new_completes_only_a_file_that_has_nothing_but_its_kafka(reader, tmp_path, monkeypatch):
+    draft, file = "surecount new usage --from-topic api.usage --event-id id", tmp_path / "usage.toml"
+    for text, options, problem in (
+        ('[kafka]\nservers = "b:1"\n', "", "usage.toml: kafka.servers is not a setting"),
+        ("[kafka\n", "", "not valid TOML"),
+        ("[kafka]\n", " --bootstrap-servers b:1", "names the cluster already"),
+        ("[kafka]\n[source]\n", "", "exists already"),
+    ):
+        reader.save(file.name, text)
+        check(reader.type(draft + options), [problem], code=2)
+        assert file.read_text() == text
+
+    monkeypatch.setenv("KAFKA", reader.cluster.bootstrap_servers)
+    reader.save(file.name, connection := '# our brokers\n[kafka]\nbootstrap_servers = "${KAFKA}"\n')
+    check(reader.type(draft), ["next: surecount deploy usage.toml"])
+    assert connection in file.read_text()
+    check(reader.type("surecount check usage.toml"), ["api.usage at localhost:9092"])
+
+
 @pytest.mark.parametrize("page", sorted(DOCS.glob("guides/*.md")), ids=lambda page: page.stem)
 def test_a_guide_opens_with_a_command_and_its_output(page):
     opening, _, _ = page.read_text(encoding="utf-8").partition("\n## ")
     consoles = [text for language, _, text in BLOCK.findall(opening) if language == "console"]
     assert any(expected for text in consoles for _, expected in commands_of(text))
+
+
+def test_the_source_has_each_message_that_troubleshooting_quotes():
+    page = (DOCS / "guides/troubleshooting.md").read_text(encoding="utf-8")
+    source = "".join(file.read_text(encoding="utf-8") for file in (PROJECT / "surecount").rglob("*.py"))
+    quoted = re.findall(r"`(.+?)`", "".join(re.findall(r"^\| (`.*?) \|", page, re.MULTILINE)))
+    assert len(quoted) > 30
+    for message in quoted:
+        for words in message.removeprefix("--accept ").split("…"):
+            assert words.strip() in source, message

@@ -18,7 +18,7 @@ def drills(
         list[str] | None, typer.Option(metavar="ALERT", help="Play only the drill of this alert. Repeatable.")
     ] = None,
 ) -> None:
-    """Raise each alert by its cause, and note in docs/about/alert-drills.md when it arrives and ends."""
+    """Raise each alert by its cause, and note in docs/internals/alert-drills.md when it arrives and ends."""
     run_drills(only or [])
 
 

@@ -1,4 +1,4 @@
-"""Note the outcomes of drills in the table of docs/about/alert-drills.md. The text around it is kept."""
+"""Note the outcomes of drills in the table of docs/internals/alert-drills.md. The text around it is kept."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from surecount.operate.monitor.rules import prometheus_duration
 from tests.drills.catalog import LINES
 from tests.drills.judging import Outcome
 
-PAGE = PROJECT / "docs/about/alert-drills.md"
+PAGE = PROJECT / "docs/internals/alert-drills.md"
 _TABLE = re.compile(r"(?<=---\|\n)(?:\|.*\n)*")
 _ROW = re.compile(r"^\| \[(\w+)\].*\n", re.MULTILINE)
 _QUIET = re.compile(r"^\*\*Without a cause\*\*.*$", re.MULTILINE)

@@ -1,4 +1,4 @@
-"""Histories of results, corrections, recounts and voids (docs/contracts/journal.md), and their right answers."""
+"""Histories of results, corrections, recounts and voids (docs/internals/journal.md), and their right answers."""
 
 from __future__ import annotations
 

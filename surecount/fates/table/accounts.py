@@ -1,6 +1,6 @@
 """The rule for a record's account, as SQL: by what the jobs did, then by recounts, then by voids.
 
-It is the commands' copy of "What a recount counts" in docs/contracts/journal.md. The recount's job and the audit each
+It is the commands' copy of "What a recount counts" in docs/internals/journal.md. The recount's job and the audit each
 have their own. All records of one origin are a *story*: the raw one, its clean record, its reject and its replays.
 """
 

@@ -1,7 +1,7 @@
 """Merge the outputs of a key and window, in any order.
 
 Its numbers are the total of the newest adjustment that has one, merged with the outputs since. Without such a total,
-they are its results and corrections, plus the differences of its adjustments. docs/contracts/journal.md has the rules.
+they are its results and corrections, plus the differences of its adjustments. See docs/contracts/adjustments.md.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Encode adjustments (docs/contracts/journal.md), and keep them on disk until their transaction."""
+"""Encode adjustments (docs/contracts/adjustments.md), and keep them on disk until their transaction."""
 
 from __future__ import annotations
 

@@ -26,7 +26,7 @@ _ABSENT = b"\xff" * 4
 
 
 def digest_of(key: bytes | None, value: bytes | None, headers: Headers) -> str:
-    """A digest of what a mirror keeps of a record, as docs/contracts/journal.md defines it."""
+    """A digest of what a mirror keeps of a record, as docs/internals/journal.md defines it."""
     parts = [key, value]
     for name, content in headers:
         parts += [name.encode(errors="surrogatepass"), content]

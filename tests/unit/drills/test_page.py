@@ -1,4 +1,4 @@
-"""Outcomes get into the table of docs/about/alert-drills.md, which has a row for each alert."""
+"""Outcomes get into the table of docs/internals/alert-drills.md, which has a row for each alert."""
 
 from __future__ import annotations
 

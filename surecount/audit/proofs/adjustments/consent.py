@@ -1,4 +1,4 @@
-"""Check the moves of a recount, by "The moves of a recount" in docs/contracts/journal.md.
+"""Check the moves of a recount, by "The moves of a recount" in docs/internals/journal.md.
 
 The audit compares the job's verdict on each record with that of the newest recount. Several recounts may lie between
 the two. So the numbers that they state are an upper limit, while each reject is looked for by its origin.

@@ -1,4 +1,4 @@
-"""Read results, corrections and adjustments one by one, as docs/contracts/journal.md defines them. Pure."""
+"""Read results, corrections and adjustments one by one, as docs/contracts/adjustments.md defines them. Pure."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Count the range of a recount again, by "What a recount counts" in docs/contracts/journal.md."""
+"""Count the range of a recount again, by "What a recount counts" in docs/internals/journal.md."""
 
 from __future__ import annotations
 

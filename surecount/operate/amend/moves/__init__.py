@@ -1,4 +1,4 @@
-"""Find the records that a recount or a rebuild puts into another account (docs/contracts/journal.md).
+"""Find the records that a recount or a rebuild puts into another account (docs/internals/journal.md).
 
 A recount's job writes only sums. So this package reads the records once more, by the old rules and by the new ones.
 
