@@ -51,7 +51,7 @@ def test_cases_may_have_a_byte_order_mark_and_blank_lines(tmp_path):
 
 def test_the_help_has_groups_and_flags_have_no_type():
     overview, of_check = (CliRunner().invoke(main.app, [*words, "--help"]).output for words in ([], ["check"]))
-    assert "Read results" in overview
+    assert "Everyday commands" in overview
     assert "--json" in of_check
     assert "<bool>" not in overview + of_check
 
