@@ -42,8 +42,7 @@ def check_tools(*, in_place: bool = False) -> None:
 def flink_requirement() -> str:
     """The package with Flink's jars, which ours is compiled against."""
     dependencies = tomllib.loads((PROJECT / "pyproject.toml").read_text(encoding="utf-8"))["project"]["dependencies"]
-    (version,) = (one.partition("==")[2] for one in dependencies if one.startswith("apache-flink=="))
-    return f"{_FLINK_JARS}=={version}"
+    return next(one for one in dependencies if one.startswith(f"{_FLINK_JARS}=="))
 
 
 def build(target: Path) -> None:
@@ -78,7 +77,7 @@ def build_in_place() -> None:
         built = Path(folder) / "target"
         build(built)
         if target.exists():
-            shutil.rmtree(target)  # with its links and class archives, which belong to the old jars
+            shutil.rmtree(target)  # with its links and caches, which belong to the old jars
         shutil.move(built, target)
 
 

@@ -1,7 +1,8 @@
 """The build backend (PEP 517): setuptools, after the jars are built.
 
 A wheel has the jars, Flink's settings and the examples in ``surecount/bundle``. An editable install finds them in the
-checkout. Wheels and sdists are built from a copy, so that no build sees what an earlier one has left.
+checkout. On Python 3.14, both bring PyFlink.
+Wheels and sdists are built from a copy, so that no build sees what an earlier one has left.
 """
 
 from __future__ import annotations
@@ -15,6 +16,7 @@ from typing import Any
 
 import jar_licenses
 import jars
+import pyflink_files
 from setuptools import build_meta
 
 Settings = Mapping[str, Any] | None
@@ -32,12 +34,12 @@ prepare_metadata_for_build_editable = build_meta.prepare_metadata_for_build_edit
 def get_requires_for_build_wheel(config_settings: Settings = None) -> list[str]:  # noqa: ARG001
     """Check for Java and Maven. Installers call this first, before they download hundreds of MB of dependencies."""
     jars.check_tools()
-    return [jars.flink_requirement()]
+    return [jars.flink_requirement(), "pip"]
 
 
 def get_requires_for_build_editable(config_settings: Settings = None) -> list[str]:
     """As for a wheel, unless the jars are skipped."""
-    return [] if (config_settings or {}).get("jars") == "skip" else get_requires_for_build_wheel()
+    return ["pip"] if (config_settings or {}).get("jars") == "skip" else get_requires_for_build_wheel()
 
 
 def build_wheel(wheel_directory: str, config_settings: Settings = None, metadata_directory: str | None = None) -> str:  # noqa: ARG001
@@ -49,7 +51,7 @@ def build_wheel(wheel_directory: str, config_settings: Settings = None, metadata
         jars.build(bundle)
         jar_licenses.declare(bundle, tree / "NOTICE")
         # Without the prepared metadata: its NOTICE does not list the jars.
-        return build_meta.build_wheel(str(target), config_settings)
+        return pyflink_files.add_to(target / build_meta.build_wheel(str(target), config_settings)).name
 
 
 def build_sdist(sdist_directory: str, config_settings: Settings = None) -> str:
@@ -64,9 +66,12 @@ def build_editable(
     wheel_directory: str, config_settings: Settings = None, metadata_directory: str | None = None
 ) -> str:
     """Install the checkout itself. `make setup` passes ``jars=skip``, and builds them itself."""
-    if (config_settings or {}).get("jars") != "skip":
+    is_of_make = (config_settings or {}).get("jars") == "skip"
+    if not is_of_make:
         jars.build_in_place()
-    return build_meta.build_editable(wheel_directory, config_settings, metadata_directory)
+    name = build_meta.build_editable(wheel_directory, config_settings, metadata_directory)
+    # `make setup` installs the lock, which has no PyFlink for any version of Python.
+    return pyflink_files.add_to(Path(wheel_directory, name), is_needed=is_of_make or pyflink_files.IS_NEEDED).name
 
 
 @contextmanager

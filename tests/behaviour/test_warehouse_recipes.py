@@ -76,15 +76,11 @@ def run_with(folder, code, *arguments, cwd):
     return json.loads(done.stdout)
 
 
-def test_duckdb_in_utc_and_pandas_have_the_months_of_the_zone_and_a_void_row_is_emptied(
-    published, tmp_path, monkeypatch
-):
+def test_duckdb_in_utc_has_the_months_of_the_zone_and_a_void_row_is_emptied(published, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     with duckdb.connect(config={"autoinstall_known_extensions": False}) as session:
         session.execute("SET TimeZone = 'UTC'")
         assert [*map(list, session.execute(recipe("months.sql")).fetchall())] == THOUSANDS
-    exec(recipe("months_pandas.py"), names := {})
-    assert [*map(list, names["thousands"].items())] == THOUSANDS
 
     rows = sorted((json.loads(value) for _, value in published), key=lambda row: row["version"])
     newest = {(row["customer"], row["window_date"]): [row["tokens"], row["price"]] for row in rows}
@@ -92,6 +88,14 @@ def test_duckdb_in_utc_and_pandas_have_the_months_of_the_zone_and_a_void_row_is_
         *TOTALS,
         ["zeta", "2025-02-01", None, None],
     ]
+
+
+@pytest.mark.release
+@pytest.mark.usefixtures("published")
+def test_pandas_has_the_months_also_after_a_command_has_hidden_it(tmp_path):
+    hidden = "import pyarrow\nfrom surecount._util.without_pandas import *\nwith without_pandas(): pyarrow.array([1])\n"
+    code = hidden + recipe("months_pandas.py") + "import json; print(json.dumps([*thousands.items()]))"
+    assert run_with(packages("pandas-3.1.2", "--no-deps", "pandas==3.1.2"), code, cwd=tmp_path) == THOUSANDS
 
 
 @pytest.mark.release

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
-import tomllib
 from collections.abc import Iterator
 from importlib import metadata
 from pathlib import Path
@@ -17,8 +16,6 @@ from surecount.cli.step_log import LINE
 from tests.support.environment import LESS_CPU
 
 _COMMAND_S = 300
-_OF_LOCKS = tomllib.loads((PROJECT / "pyproject.toml").read_text())["tool"]["uv"]
-_OVERRIDES = {one.name: one for one in map(Requirement, _OF_LOCKS["override-dependencies"])}
 
 
 def run(*command: str | Path, cwd: Path) -> str:
@@ -45,9 +42,8 @@ def _dependencies(distribution: metadata.Distribution) -> Iterator[metadata.Dist
     waiting, seen = [(distribution, "")], set()
     while waiting:
         parent, extra = waiting.pop()
-        for declared in map(Requirement, parent.requires or ()):
-            requirement = _OVERRIDES.get(declared.name, declared)
-            if any(one.marker and not one.marker.evaluate({"extra": extra}) for one in (declared, requirement)):
+        for requirement in map(Requirement, parent.requires or ()):
+            if requirement.marker and not requirement.marker.evaluate({"extra": extra}):
                 continue
             package = metadata.distribution(requirement.name)
             assert requirement.specifier.contains(package.version, prereleases=True), (requirement, package.version)
@@ -58,11 +54,21 @@ def _dependencies(distribution: metadata.Distribution) -> Iterator[metadata.Dist
                     yield package
 
 
+def _link(link: Path, target: Path) -> None:
+    """Packages share namespaces, and surecount brings a part of ``pyflink``."""
+    if link.is_dir() and not link.is_symlink():
+        for inner in target.iterdir():
+            _link(link / inner.name, inner)
+    elif not link.exists():
+        link.symlink_to(target)
+
+
 class Venv:
     """A new venv in ``root``. Its commands run in the empty ``folder``."""
 
     def __init__(self, root: Path) -> None:
         self._venv, self.folder = root / "venv", root / "empty"
+        self.cache = root / "cache"
         self.folder.mkdir()
         run(sys.executable, "-m", "venv", "--without-pip", self._venv, cwd=root)
         [self.packages] = self._venv.glob("lib/python*/site-packages")
@@ -72,23 +78,28 @@ class Venv:
         pip = (sys.executable, "-m", "pip", "--disable-pip-version-check", "--python", self._venv / "bin" / "python")
         run(*pip, "install", "--quiet", "--no-compile", "--no-deps", *arguments, cwd=self.folder)
 
+    def install_plainly(self, what: str | Path) -> None:
+        """Run ``pip install`` without options, as the manual says."""
+        run(sys.executable, "-m", "venv", self._venv, cwd=self.folder)
+        run(self._venv / "bin" / "pip", "install", what, cwd=self.folder)
+
     def link_dependencies(self) -> None:
         """Link what the installed surecount declares, from the locked packages. Installing them takes a minute."""
         [ours] = metadata.distributions(name="surecount", path=[str(self.packages)])
         for package in _dependencies(ours):
             for name in {file.parts[0] for file in package.files} - {"..", "__pycache__"}:
-                if not (link := self.packages / name).is_symlink():  # packages share namespaces
-                    link.symlink_to(package.locate_file(name))
+                _link(self.packages / name, Path(package.locate_file(name)))
 
     def files(self) -> dict[str, str]:
         """The digests of the files that pip has installed for surecount, by name, without its metadata."""
         [record] = self.packages.glob("surecount-*.dist-info/RECORD")
         rows = (line.split(",") for line in record.read_text().splitlines())
-        return {name: digest for name, digest, _ in rows if "dist-info" not in name}
+        return {name: digest for name, digest, _ in rows if "dist-info" not in name and not name.endswith(".pyc")}
 
     def surecount(self, *arguments: str, expect: int = 0) -> str:
         """Run a command, check its exit code, and return its output."""
         environment = {name: os.environ[name] for name in ("PATH", "JAVA_HOME", "HOME", "TMPDIR") if name in os.environ}
+        environment["XDG_CACHE_HOME"] = str(self.cache)
         done = subprocess.run(
             [self._venv / "bin" / "surecount", *arguments], cwd=self.folder, text=True, timeout=_COMMAND_S, check=False,
             env={**environment, **LESS_CPU, "COLUMNS": "200"}, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,

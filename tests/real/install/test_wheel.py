@@ -12,6 +12,7 @@ import pytest
 
 from surecount import __version__
 from surecount._util.places import PROJECT
+from surecount._util.waiting import wait_until
 from surecount.cluster.flink.job_jars import SURECOUNT_JAR
 from surecount.cluster.local import processes
 from tests.support.venvs import Venv, commit_checkout, run
@@ -32,8 +33,7 @@ def repository(tmp_path_factory: pytest.TempPathFactory) -> Path:
 def from_git(repository: Path, tmp_path_factory: pytest.TempPathFactory) -> Venv:
     """Has only the dependencies that surecount declares."""
     venv = Venv(tmp_path_factory.mktemp("git"))
-    venv.install(f"git+file://{repository}")
-    venv.link_dependencies()
+    venv.install_plainly(f"git+file://{repository}")
     return venv
 
 
@@ -89,6 +89,8 @@ def test_the_demo_balances(from_git: Venv) -> None:
     assert "kill -9" in output
     assert "books balance: " in output
     assert list(from_git.folder.iterdir()) == []
+    wait_until(lambda: sum(file.stat().st_size > 0 for file in from_git.cache.glob("*/*/*.aot")) == 2, 300, "caches")
+    assert [path.name for path in from_git.packages.iterdir() if path.name.startswith(("pandas", "pemja"))] == []
 
 
 def test_the_readmes_commands_and_an_upgrade_to_another_version(installed: Venv) -> None:

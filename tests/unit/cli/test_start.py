@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import subprocess
 import sys
 from pathlib import Path
@@ -20,6 +21,7 @@ UNUSED = {
     "run a.toml cases/one/records.jsonl": NEVER | DATABASES | OF_SCHEMAS | {"requests"},
     "test a.toml --update": NEVER | DATABASES | OF_SCHEMAS | {"requests", "confluent_kafka"},
     "new b --from cases/one/records.jsonl": NEVER | DATABASES | {"requests", "psutil"},
+    "check a.toml": NEVER | DATABASES,
     "query --help": NEVER | OF_SCHEMAS,
 }
 PIPELINE = """
@@ -44,7 +46,8 @@ def test_a_command_imports_no_heavy_library_that_it_does_not_use(tmp_path: Path,
     (case / "records.jsonl").write_text('{"time": "2026-02-10T11:00:00Z", "customer": "acme", "tokens": 300}\n')
 
     words = [sys.executable, "-c", PROGRAM, *command.split()]
-    done = subprocess.run(words, cwd=tmp_path, capture_output=True, text=True, check=False)
+    without_java = os.environ | {"PATH": "", "JAVA_HOME": str(tmp_path)}
+    done = subprocess.run(words, cwd=tmp_path, env=without_java, capture_output=True, text=True, check=False)
 
     assert "line 4 has 4 cells" in done.stderr if command.startswith("send") else done.returncode == 0, done.stderr
     assert UNUSED[command] & {*(tmp_path / "modules").read_text().split()} == set()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import runpy
 import subprocess
 import sys
 from pathlib import Path
@@ -13,10 +14,13 @@ from wheel.wheelfile import WheelFile
 from surecount._util.places import PROJECT
 from tests.support.examples import full_suite_only
 
+_WITHOUT_INDEX = "import pyflink_files as p; p._files = lambda: [(p._entry('pyflink/a.py'), b'')]"
+
 
 def _hook(project: Path, call: str, *options: str, **environment: str) -> subprocess.CompletedProcess[str]:
     """Call a hook as installers do: in its own process, in the project's folder."""
-    code = f"import sys; sys.path.insert(0, 'deploy/wheel'); import surecount_backend; surecount_backend.{call}"
+    code = f"import sys; sys.path.insert(0, 'deploy/wheel'); {_WITHOUT_INDEX}; import surecount_backend"
+    code += f"; surecount_backend.{call}"
     return subprocess.run(
         [sys.executable, *options, "-c", code],
         cwd=project,
@@ -71,8 +75,9 @@ def installed(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 @full_suite_only
-def test_a_wheel_takes_no_name_but_surecount(installed: Path) -> None:
-    assert {path.name.partition("-")[0] for path in installed.iterdir()} == {"surecount"}
+def test_a_wheel_takes_no_name_but_surecount_and_pyflink(installed: Path) -> None:
+    assert {path.name.partition("-")[0] for path in installed.iterdir()} == {"surecount", "pyflink"}
+    assert next(installed.parent.glob("*.whl")).name.endswith(f"-cp3{sys.version_info.minor}-none-any.whl")
     for name in ("jobs/aggregate.py", "udfs/decode.py", "py.typed"):
         assert (installed / "surecount" / name).is_file()
 
@@ -114,3 +119,9 @@ def test_make_setup_installs_without_building_the_jars(sdist: Path, tmp_path: Pa
 def test_the_check_for_tools_needs_no_package(sdist: Path, tmp_path: Path) -> None:
     environment = {"PATH": _tools(tmp_path, "java", "javac", "mvn")}
     subprocess.run([sys.executable, "-S", sdist / "deploy" / "wheel" / "jars.py"], env=environment, check=True)
+
+
+def test_the_pyflink_that_the_build_brings_fits_the_locked_jars() -> None:
+    brought = runpy.run_path(str(PROJECT / "deploy/wheel/pyflink_files.py"))
+    lock = (PROJECT / "requirements.lock").read_text(encoding="utf-8")
+    assert f"apache-flink-libraries=={brought['VERSION']} " in lock

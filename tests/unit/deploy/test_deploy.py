@@ -111,7 +111,7 @@ def test_deployment_files_do_not_repeat_versions() -> None:
     space = {"m": "http://maven.apache.org/POM/4.0.0"}
     named = {element.text or "" for element in pom.findall("m:properties/*", space) if element.tag.endswith("version")}
     named -= {element.text for element in pom.findall("m:properties/*", space) if "plugin" in element.tag}
-    named |= {_locked(package) for package in ("apache-flink", "apache-beam", "pyarrow", "confluent-kafka")}
+    named |= {_locked(package) for package in ("apache-flink-libraries", "apache-beam", "pyarrow", "confluent-kafka")}
     named -= {"2.13"}
     assert len(named) >= 8
     for document in DOCUMENTS:
@@ -277,7 +277,7 @@ def test_a_flink_deployment_has_all_of_flink_conf(file: str) -> None:
     deployment = _load(file)
     spec = deployment["spec"]
     assert (deployment["apiVersion"], deployment["kind"]) == ("flink.apache.org/v1beta1", "FlinkDeployment")
-    major, minor, _ = _locked("apache-flink").split(".")
+    major, minor, _ = _locked("apache-flink-libraries").split(".")
     assert spec["flinkVersion"] == f"v{major}_{minor}"
     settings = spec["flinkConfiguration"]
     sizes = {

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import json
 import random
-import subprocess
-import sys
 from pathlib import Path
 from typing import Any
 
@@ -19,7 +17,6 @@ from surecount.cluster.kafka.needles import sift
 from surecount.errors import SurecountError
 from surecount.fates.records.prefilter import needles
 from surecount.operate.lifecycle.explaining import Request, explained
-from tests.support.examples import full_suite_only
 from tests.unit.answers.explain.world import HOUR, NOW, T0, World, pipeline
 
 P = ("raw", 0)
@@ -179,16 +176,3 @@ def test_keys_are_read_by_their_types() -> None:
 def test_a_wrong_question_is_refused_before_kafka_is_asked(asked: Request, message: str, tmp_path: Path) -> None:
     with pytest.raises(SurecountError, match=message):
         explained(pipeline(ids=False), asked, tmp_path, None)
-
-
-@full_suite_only
-def test_arrow_works_while_pandas_is_hidden_and_finds_it_later() -> None:
-    program = """
-import sys, pyarrow as pa
-from surecount._util.without_pandas import without_pandas
-with without_pandas():
-    assert pa.array(["a"]).to_pylist() == ["a"] and pa.array([1]).to_numpy()[0] == 1
-assert "pandas" not in sys.modules
-assert len(pa.table({"a": [1]}).to_pandas()) == 1
-"""
-    subprocess.run([sys.executable, "-c", program], check=True)
