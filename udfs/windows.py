@@ -169,6 +169,8 @@ class Windows(BucketState):
         if due_ms <= began_ms and self._pace.allows(began_ms):
             yield from (Row(RUNNING, block) for block in self._running.step(bucket, began_ms))
             self._pace.spent(bucket, began_ms, timers.current_processing_time())
+            if not self._pace.allows(began_ms):  # the other buckets have to wait
+                yield from (Row(RUNNING, block) for block in self._running.flush())
 
     def _report_limit(self, bucket: int) -> Iterator[Row]:
         self._grown[bucket] = 0

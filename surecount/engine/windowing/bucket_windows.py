@@ -8,8 +8,9 @@ the front of the tree, and merges them at once.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
+from functools import partial
 
 import numpy as np
 
@@ -158,11 +159,14 @@ class BucketWindows:
 
     def merge_small(self, family: Family) -> None:
         """Prepare a family's trees for being read again and again."""
+        before = self._store.read_manifest()
         trees = self._trees_of(state := self._read(), family)
         trees.rows.merge_small()
         for sets in trees.sets:
             sets.merge_small()
-        self._write(state)
+        if (data := state.encode()) != before:  # a write is a request to the JVM
+            self._store.write_manifest(data)
+        self._written[data] = state
 
     def open_rows(
         self, family: Family, first: Position, last: Position, near: Words | None
@@ -170,10 +174,15 @@ class BucketWindows:
         """Return the first of :meth:`.leaves`. It has all rows of its keys."""
         return next(self._trees_of(self._read(), family).rows.leaves(first, last, near), (None, None))
 
-    def totals(self, page: WindowPage) -> Emitted:
-        """Return the results that some keys would get now, given all their open rows. State does not change."""
+    def totals(self, family: Family) -> tuple[Callable[[WindowPage], Emitted], str | None]:
+        """Return a function from all open rows of some keys to the results that they would get now.
+
+        If it comes with a name, it reads no state. It may then be called later, with the rows of all buckets that have
+        given the same name.
+        """
         state = self._read()
-        return self._totals(state, self._trees_of(state, page.family), page)
+        name = None if family.with_sets else repr((family.signature, state.started, state.added))
+        return partial(self._totals, state, self._trees_of(state, family)), name
 
     def _trees_of(self, state: WindowState, family: Family) -> FamilyTrees:
         return state.trees_of(self._families[family.signature], self._store)

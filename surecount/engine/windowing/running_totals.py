@@ -1,13 +1,14 @@
 """Running totals: when a subtask writes the totals of open windows, and for which keys (decision 0083).
 
 They add nothing to Flink's state. A *round* reads the rows of the keys that have changed, in steps of bounded size.
+A step costs milliseconds however few its rows are, so buckets that are due together share its merging and encoding.
 After a start, all keys count as changed. All times of this module, except the ends of windows, are processing times.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass, field
 
 import numpy as np
 
@@ -17,12 +18,15 @@ from surecount.engine.windowing.bucket_windows import BucketWindows
 from surecount.engine.windowing.changed_keys import ChangedKeys, are_among
 from surecount.engine.windowing.distinct_values import Bools
 from surecount.engine.windowing.families import Family
-from surecount.engine.windowing.window_pages import MEMBER, WindowPage, decode_labels
+from surecount.engine.windowing.result_blocks import Emitted
+from surecount.engine.windowing.window_pages import MEMBER, WindowFormat, WindowPage, decode_labels
 from surecount.model.spec import Spec
 
 _MOST_CHANGED = 1 << 20
 """So many changed keys of a family are told apart, in all buckets together."""
 _LAST_HASH = (1 << 64) - 1
+_SHARED_ROWS = 1_000
+"""A larger page is worth a step of its own."""
 _SHARE = 2
 """Rounds get at most one part in so many of the time."""
 _BURST_MS = 1_600
@@ -56,6 +60,15 @@ class _Feed:
     round: _Round | None = None
 
 
+@dataclass
+class _Unsent:
+    """Rows that have been read since ``read_ms``, not merged, by the ids of their feeds."""
+
+    totals: Callable[[WindowPage], Emitted]
+    read_ms: int
+    pages: dict[int, WindowPage] = field(default_factory=dict)
+
+
 class RunningTotals:
     """The running totals of a subtask's buckets. ``intervals`` are in ms, by the name of the aggregate.
 
@@ -66,6 +79,7 @@ class RunningTotals:
         self._families, self._intervals, self._windows = families.of(spec.aggregates), intervals, windows
         self._most = _MOST_CHANGED // spec.buckets
         self._feeds: dict[int, list[_Feed]] = {}
+        self._unsent: dict[str | None, _Unsent] = {}
 
     def start(self, bucket: int) -> None:
         """Take all open keys of a bucket as changed. Call it once, after the migration and before all else."""
@@ -95,7 +109,10 @@ class RunningTotals:
         return min(times, default=None)
 
     def step(self, bucket: int, now_ms: int) -> Iterator[bytes]:
-        """Take one step of each round that is due, and return blocks of running totals."""
+        """Take one step of each round that is due, and return blocks of running totals.
+
+        While another bucket is due, small pages wait for its step, or for :meth:`flush`.
+        """
         for feed in self._feeds[bucket]:
             if feed.round is None and feed.changed and feed.due_ms <= now_ms:
                 self._windows.merge_small(feed.family)
@@ -105,10 +122,30 @@ class RunningTotals:
                 feed.due_ms = now_ms - now_ms % feed.interval_ms + feed.interval_ms
             if feed.round is not None and (page := self._next_rows(feed, feed.round)):
                 feed.written_until = max(feed.written_until, int(page.times.max()))
-                yield from result_blocks.running_blocks(self._windows.totals(page), now_ms)
+                yield from self._send(feed, page, now_ms)
+        others = (self.due_ms(other) for other in self._feeds if other != bucket)
+        if self._unsent and not any(due_ms is not None and due_ms <= now_ms for due_ms in others):
+            yield from self.flush()
+
+    def flush(self) -> Iterator[bytes]:
+        """Return the blocks of all rows that wait."""
+        waiting, self._unsent = self._unsent, {}
+        for unsent in waiting.values():
+            pages = [*unsent.pages.values()]
+            totals = unsent.totals(WindowFormat(pages[0].family).joined(pages))
+            yield from result_blocks.running_blocks(totals, unsent.read_ms)
+
+    def _send(self, feed: _Feed, page: WindowPage, now_ms: int) -> Iterator[bytes]:
+        if any(id(feed) in unsent.pages for unsent in self._unsent.values()):
+            yield from self.flush()  # a key that was read twice must not be merged with itself
+        totals, name = self._windows.totals(feed.family)
+        self._unsent.setdefault(name, _Unsent(totals, now_ms)).pages[id(feed)] = page
+        if name is None or len(page) > _SHARED_ROWS:
+            yield from self.flush()
 
     def tombstones(self, bucket: int, results: WindowPage) -> Iterator[bytes]:
         """Return blocks that delete the running totals of these results from the topic."""
+        yield from self.flush()  # a total after its tombstone would stay
         for feed in self._feeds[bucket]:
             if feed.family.signature == results.family.signature:
                 rows = np.flatnonzero(feed.has_member[results.members] & (results.times <= feed.written_until))
@@ -122,8 +159,7 @@ class RunningTotals:
         if page is None:
             return None
         is_wanted = feed.has_member[page.members] if round_.names is None else are_among(page.labels, round_.names)
-        page = page.take(np.flatnonzero(is_wanted))
-        return page.take(np.flatnonzero(feed.has_member[page.members]))  # two names may be equal
+        return page.take(np.flatnonzero(is_wanted & feed.has_member[page.members]))  # two names may be equal
 
 
 class Pace:

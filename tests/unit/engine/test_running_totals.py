@@ -139,3 +139,58 @@ def test_slow_steps_get_half_of_the_time_and_no_bucket_starves():
         timers[bucket] = pace.turn(bucket, now_ms)
     assert 490 <= sum(steps) <= 520
     assert max(steps) - min(steps) <= 1
+
+
+class SharedOperator(RunningOperator):
+    """All buckets have one ``RunningTotals``, as in a subtask. ``blocks`` counts what it has encoded."""
+
+    blocks = 0
+
+    def _open(self, changes):
+        WindowsOperator._open(self, changes)
+        self._shared = RunningTotals(self._runs[-1], self._intervals, None)
+        for bucket in range(len(self._buckets)):
+            self.at(bucket).start(bucket)
+
+    def at(self, bucket):
+        self._shared._windows = self._buckets[bucket]
+        return self._shared
+
+    def step(self, *buckets):
+        self.now_ms += 1_000
+        for bucket in buckets:
+            self._compact(self.at(bucket).step(bucket, self.now_ms))
+
+    def _append(self, columns):
+        WindowsOperator._append(self, columns)
+        for bucket, data in self._combine(columns).items():
+            self.at(bucket).note(bucket, data)
+
+    def _take(self, bucket, step):
+        WindowsOperator._take(self, bucket, step)
+        for emitted in step.emitted:
+            self._compact(self.at(bucket).tombstones(bucket, emitted.rows))
+
+    def _compact(self, blocks):
+        self.blocks += len(blocks := [*blocks])
+        super()._compact(blocks)
+
+
+def test_buckets_that_are_due_together_share_a_block_and_no_waiting_row_counts_twice_or_outlives_its_window():
+    operator = SharedOperator(replace(spec(HOURLY), buckets=4), {"a": 1_000})
+    hundred_keys = batch(np.arange(100), 0)
+    operator.send_columns(hundred_keys)
+    operator.step(0, 1, 2, 3)
+    assert (operator.blocks, operator.written) == (1, 100)
+
+    for _ in range(2):  # the other buckets are late
+        operator.send_columns(hundred_keys)
+        operator.step(0)
+    operator.step(1, 2, 3)
+    assert {total["count"] for total in operator.topic.values()} == {3}
+
+    operator.send_columns(hundred_keys)
+    operator.step(0)
+    operator.advance(2 * HOUR_MS)
+    operator.step(0, 1, 2, 3)
+    assert operator.topic == {}
