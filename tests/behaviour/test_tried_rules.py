@@ -104,6 +104,16 @@ def test_a_first_start_names_a_data_file_that_does_not_travel(priced, tmp_path, 
     priced.command("submit")
 
 
+def test_a_first_deploy_tries_the_rules_before_it_has_created_any_topic(priced, tmp_path):
+    (tmp_path / "rates.json").write_text("2")
+    reading = 'open(__file__.replace("tariff.py", "rates.json")).close()'
+    edit(tmp_path / "tariff.py", "\ndef price(records):", f"\ndef price(records):\n    {reading}")
+    for topic in priced.pipeline.reading_job.inputs[1:]:
+        priced.world.kafka.topics.pop(topic, None)
+    refusal = said(priced, "deploy", "--yes", expect=1)
+    assert "FileNotFoundError" in refusal and "source.files" in refusal
+
+
 def test_a_package_from_elsewhere_travels_with_its_listed_data(simulate, tmp_path, monkeypatch):
     (package := tmp_path / "project" / "far_tariffs").mkdir(parents=True)
     (package / "__init__.py").write_text(f'open(__path__[0] + "/rates.json").close()\n{TARIFF}')

@@ -19,7 +19,7 @@ from surecount._util.wording import plural
 from surecount.cluster.flink import code
 from surecount.cluster.flink.run_ledger import Ledger, Run
 from surecount.cluster.flink.snapshots import Folders
-from surecount.cluster.kafka import patterns
+from surecount.cluster.kafka import patterns, topics
 from surecount.engine.decoding.decode import Rejected
 from surecount.engine.decoding.samples import sample_of
 from surecount.errors import Retry, SurecountError
@@ -107,8 +107,9 @@ class _Trial:
     @cached_property
     def _records(self) -> list[Message]:
         try:
-            kafka, topics = patterns.reads(self.pipeline.reading_job)
-            return newest_records(kafka, topics, most=TRIED, most_bytes=_MOST_BYTES, patience_s=_PATIENCE_S)
+            kafka, names = patterns.reads(self.pipeline.reading_job)
+            names = topics.existing(kafka, names)  # a first deploy has not created the topic of replays yet
+            return newest_records(kafka, names, most=TRIED, most_bytes=_MOST_BYTES, patience_s=_PATIENCE_S)
         except SurecountError as error:
             raise TrialError(error.message) from error
 
