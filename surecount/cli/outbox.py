@@ -24,7 +24,7 @@ from surecount.answers.outbox.state import ReaderState
 from surecount.answers.outbox.topic import read_states
 from surecount.answers.view import places
 from surecount.answers.view.spans import local_time
-from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, print_json
+from surecount.cli.console import AsJson, Directory, FlinkUrl, PipelineFile, err, out, print_json, with_rest_tls
 from surecount.cli.notes import print_note
 from surecount.cli.rows import print_csv, print_table
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY
@@ -44,6 +44,7 @@ Reader = Annotated[str, typer.Option(metavar="NAME", help="Use the outbox of thi
 
 
 @app.command()
+@with_rest_tls
 def take(
     pipeline: PipelineFile,
     aggregate: Aggregate,
