@@ -15,6 +15,8 @@ from surecount.audit.run import audit
 from surecount.cluster.flink.bounded import wait_for_end, wait_until_running
 from surecount.cluster.kafka import clients
 from surecount.cluster.local.stack import Stack
+from surecount.operate.lifecycle import failing
+from surecount.operate.lifecycle.restore import LATEST
 from surecount.operate.lifecycle.submit import submit
 from tests.support.commands import run_command, run_for
 from tests.support.own_jobs import flink_run, produce
@@ -101,6 +103,21 @@ def test_direct_memory_suffices_while_ingest_reads_a_backlog(make):
     ids = [json.loads(message.value())["id"] for message in run.read(run.pipeline.topics.clean)]
     assert len(ids) == events
     assert set(map(event_id, range(events))).difference(ids) == set()
+
+
+def test_a_cancel_under_load_does_not_crash_the_taskmanager(make):
+    """A cancelled task frees RocksDB while gRPC's threads still serve its worker, unless Flink stops them first."""
+    run, taskmanagers = make(INGEST.replace('interval = "5 s"', 'interval = "1 s"')), None
+    send_backlog(run, 1_500_000)
+    ingest = run.pipeline.ingest_job
+    for _ in range(5):
+        job = submit(run.pipeline, run.file, run.flink, run.stack.flink_env(), job=ingest, snapshot=LATEST)
+        taskmanagers = taskmanagers or run.stack.taskmanagers()
+        wait_until_running(run.flink, job)
+        wait_until(lambda job=job: run.flink.checkpoints(job)["counts"]["completed"] > 1, 120, "two checkpoints")
+        failing.cancel(run.flink, job)
+    assert run.stack.taskmanagers() == taskmanagers
+    assert list(run.stack.logs_dir.glob("*-crash.log")) == []
 
 
 def faulty(make, text=FAULTY):

@@ -16,7 +16,6 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
-import java.util.concurrent.Callable;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.Consumer;
 import java.util.function.Supplier;
@@ -142,26 +141,6 @@ public final class Internals {
             }
         };
         return type.cast(Proxy.newProxyInstance(type.getClassLoader(), new Class<?>[] {type}, handler));
-    }
-
-    public interface Around {
-        Object run(Callable<Object> call) throws Exception;
-    }
-
-    /** Returns an object with the interfaces of {@code target}, which lets {@code around} make each call. */
-    public static Object around(Object target, Around around) {
-        List<Class<?>> types = new ArrayList<>();
-        for (Class<?> type = target.getClass(); type != null; type = type.getSuperclass()) {
-            types.addAll(List.of(type.getInterfaces()));
-        }
-        InvocationHandler handler = (proxy, method, arguments) -> {
-            try {
-                return around.run(() -> method.invoke(target, arguments));
-            } catch (InvocationTargetException e) {
-                throw e.getCause();
-            }
-        };
-        return Proxy.newProxyInstance(target.getClass().getClassLoader(), types.toArray(Class<?>[]::new), handler);
     }
 
     private interface Lookup<M> {

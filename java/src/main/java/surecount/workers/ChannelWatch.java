@@ -19,8 +19,7 @@ import surecount.base.Internals;
  * Fails a task when a channel to one of its Python workers is lost. Beam would let the task or the worker wait forever.
  *
  * <p>A thread looks at the channels, so records pay nothing. It never measures how long Python takes: a function may
- * wait on purpose. An operator after the Python operator owns the watch, since Flink closes a chain from its end. So
- * it also closes their {@link StateGate} in time.
+ * wait on purpose. An operator after the Python operator owns the watch, since Flink closes a chain from its end.
  */
 public final class ChannelWatch {
 
@@ -40,8 +39,6 @@ public final class ChannelWatch {
     private final Thread thread = new Thread(this::run, "surecount-channel-watch");
     private final Set<PythonWorker> workers = ConcurrentHashMap.newKeySet();
     private final Set<PythonWorker> lost = ConcurrentHashMap.newKeySet();
-    private final Set<Object> guarded = ConcurrentHashMap.newKeySet();
-    private final StateGate gate = new StateGate();
     private volatile boolean isClosed;
 
     private ChannelWatch(StreamTask<?, ?> task) {
@@ -85,7 +82,6 @@ public final class ChannelWatch {
         isClosed = true;
         OPEN.remove(this);
         thread.interrupt();
-        gate.close();
         try {
             findWorkers();
             for (PythonWorker worker : workers) {
@@ -132,7 +128,6 @@ public final class ChannelWatch {
         if (chain != null) {
             for (StreamOperatorWrapper<?, ?> operator : chain.getAllOperators()) {
                 PythonWorker.of(operator.getStreamOperator()).ifPresent(workers::add);
-                PythonWorker.stateHandler(operator.getStreamOperator()).filter(guarded::add).ifPresent(gate::guard);
             }
         }
     }

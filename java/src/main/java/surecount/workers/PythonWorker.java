@@ -35,11 +35,6 @@ final class PythonWorker {
                 .map(stage -> new PythonWorker(runner, stage)));
     }
 
-    /** Returns what answers an operator's requests for state. Empty like {@link #of}. */
-    static Optional<Object> stateHandler(Object operator) {
-        return runner(operator).map(runner -> Internals.get(runner, "stateRequestHandler"));
-    }
-
     private static Optional<Object> runner(Object operator) {
         for (Class<?> type = operator.getClass(); type != null; type = type.getSuperclass()) {
             if (type.getName().equals(OPERATOR)) {
