@@ -81,11 +81,13 @@ def java_class(jvm: Any, name: str) -> Any:
 
 
 def java_member(jvm: Any, name: str) -> Any:
-    """A Java field, or a method or constructor without parameters, such as ``Owner.new()``, made accessible."""
+    """A Java field, method or constructor, such as ``Owner.new()``, made accessible. It picks among no overloads."""
     part = {f"{part.owner.rpartition('.')[2]}.{part.member}": part for part in listed("java")}[name]
     try:
         owner, method = jvm.java.lang.Class.forName(part.owner), part.member.removesuffix("()")
-        if method == part.member:
+        if "(" in method:
+            (member,) = (found for found in owner.getDeclaredMethods() if method.startswith(f"{found.getName()}("))
+        elif method == part.member:
             member = owner.getDeclaredField(method)
         else:
             member = owner.getDeclaredConstructor(None) if method == "new" else owner.getDeclaredMethod(method, None)

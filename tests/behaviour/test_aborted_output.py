@@ -5,7 +5,6 @@ import json
 import pytest
 
 from surecount import Client, SurecountError
-from surecount.cluster.flink import snapshots
 from surecount.cluster.local.layout import Layout
 from surecount.cluster.local.stack import Stack
 from surecount.cluster.local.status import read_status
@@ -288,17 +287,3 @@ def test_a_job_ends_if_kafka_has_deleted_what_it_must_copy(simulate):
     assert "--accept transactions_gone" in owner.refusal("start")
     owner.continue_jobs("--accept", "transactions_gone")
     assert owner.cluster.running
-
-
-def test_status_reads_the_snapshots_of_all_cancelled_jobs_in_one_jvm(simulate, monkeypatch):
-    owner = Outage(simulate, INGEST)
-    flink, started, reader = owner.run.flink, [], snapshots._reader
-    for name in ("shop.ingest", "shop.aggregate"):
-        flink.cancel(flink.running(name).id)
-    owner.world.advance(MINUTE)
-    monkeypatch.setattr(snapshots, "_reader", lambda environment: started.append(1) or reader(environment))
-
-    assert [job.state for job in health.of_jobs(flink)][:2] == ["CANCELED", "CANCELED"]
-    assert len(started) == 1
-    assert health.of_jobs(flink, ["another.aggregate"]) == []
-    assert len(started) == 1

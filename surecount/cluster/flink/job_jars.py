@@ -24,7 +24,7 @@ from surecount.engine.fields import record_batches
 OURS, CONNECTOR, ZSTD, PYTHON = "surecount-flink-", "flink-sql-connector-kafka-", "zstd-jni-", "flink-python-"
 """How the names of the jars begin."""
 
-_REVISION = 4  # as in java/pom.xml
+_REVISION = 5  # as in java/pom.xml
 SURECOUNT_JAR = f"{OURS}{record_batches.LAYOUT}.{_REVISION}.jar"
 
 SHIPPED = "shipped jars"

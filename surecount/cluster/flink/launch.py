@@ -17,6 +17,7 @@ from surecount._util.waiting import WaitTimeoutError, wait_until
 from surecount.cluster.flink import s3
 from surecount.cluster.flink.client import direct_to_workers
 from surecount.cluster.flink.code import program
+from surecount.cluster.flink.command_line import FlinkRun, write_entry
 from surecount.cluster.flink.rest import Flink, innermost
 from surecount.cluster.flink.run_ledger import Run, TakenError
 from surecount.errors import SurecountError
@@ -63,7 +64,7 @@ class UnsettledError(SurecountError):
 class WaitingClient:
     """Flink's command line, which has built the job of the ``expected`` run and waits for its savepoint."""
 
-    process: subprocess.Popen[str]
+    command_line: FlinkRun
     expected: Run
 
     def can_submit(self, run: Run) -> bool:
@@ -71,12 +72,11 @@ class WaitingClient:
         built_from = ("job_id", "code_hash", "config_hash", "parallelism", "bounded", "recovery_number", "topic_ids")
         variables = ("limits", "zones", "placement", "accepted")
         is_same = all(getattr(run, name) == getattr(self.expected, name) for name in (*built_from, *variables))
-        return is_same and run.snapshot is not None and self.process.poll() is None
+        return is_same and run.snapshot is not None and not self.command_line.has_ended
 
     def submit(self, run: Run) -> tuple[int, str]:
         """Submit the job from the run's snapshot. Returns the command line's exit code and output."""
-        output, _ = self.process.communicate(json.dumps(pointer(run.snapshot or "")) + "\n")
-        return self.process.returncode, output
+        return self.command_line.finish(json.dumps(pointer(run.snapshot or "")) + "\n")
 
 
 @contextmanager
@@ -96,20 +96,17 @@ def build_ahead(
     the job cannot be built.
     """
     unfinished = replace(run, snapshot=_NO_SAVEPOINT)
-    command = _command(pipeline, flink, environment, job, unfinished, folder, (), settings, moved=False)
-    with subprocess.Popen(
-        [*command, "--await-savepoint"], env=_with_login(environment, flink) | variables_of(run, earlier, folder),
-        stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
-    ) as process:  # fmt: skip
-        output = ""
-        for line in process.stdout or ():
-            if line.strip() == _WAITING:
-                break
-            output += line
-        else:
-            why = _error_lines(output) or f"Flink's command line ended with exit code {process.wait()}"
+    variables = _with_login(environment, flink) | variables_of(run, earlier, folder)
+    arguments = _arguments(pipeline, flink, variables, job, unfinished, folder, (), settings, moved=False)
+    command_line = FlinkRun([*arguments, "--await-savepoint"], variables)
+    try:
+        if not command_line.prints(_WAITING):
+            exit_code, output = command_line.finish()
+            why = _error_lines(output) or f"Flink's command line ended with exit code {exit_code}"
             raise SurecountError(f"the new job cannot be built:\n{why}", exit_code=1)
-        yield WaitingClient(process, run)
+        yield WaitingClient(command_line, run)
+    finally:
+        command_line.finish()
 
 
 def launch(
@@ -139,12 +136,11 @@ def launch(
     if waiting and waiting.can_submit(run) and not moved and not resets:
         exit_code, output = waiting.submit(run)
     else:
-        done = subprocess.run(
-            _command(pipeline, flink, environment, job, run, folder, resets, settings, moved=moved),
-            env=_with_login(environment, flink) | variables_of(run, earlier, folder),
-            capture_output=True, text=True, check=False,
-        )  # fmt: skip
-        exit_code, output = done.returncode, done.stdout + done.stderr
+        if waiting:
+            waiting.command_line.finish()  # without a savepoint it submits nothing, and makes room for the next
+        variables = _with_login(environment, flink) | variables_of(run, earlier, folder)
+        arguments = _arguments(pipeline, flink, variables, job, run, folder, resets, settings, moved=moved)
+        exit_code, output = FlinkRun(arguments, variables).finish()
     if exit_code == 0 and f"JobID {run.job_id}" in output:
         return
     if _SUBMITTED.search(output):
@@ -169,14 +165,14 @@ def run_locally(pipeline: Pipeline, environment: dict[str, str], job: Job, run: 
     Its code is in ``folder``/code. Raises SurecountError with Flink's cause.
     """
     settings = _MINI_CLUSTER | {"taskmanager.numberOfTaskSlots": str(run.parallelism)}
-    command = [
-        str(Path(environment["FLINK_BIN_DIR"]) / "flink"), "run", "--target", "local",
-        *(f"-D{key}={value}" for key, value in settings.items()),
-        *_program(pipeline, job, run, folder, ()),
-    ]  # fmt: skip
     # Workers are processes, as on a cluster. By default, they would be threads of the program that has built the job.
     variables = environment | variables_of(run, (), folder) | {"_python_worker_execution_mode": "process"}
     variables |= direct_to_workers(environment)
+    command = [
+        str(Path(environment["FLINK_BIN_DIR"]) / "flink"), "run", "--target", "local",
+        *(f"-D{key}={value}" for key, value in settings.items()),
+        *_program(pipeline, job, run, folder, (), variables),
+    ]  # fmt: skip
     done = subprocess.run(command, env=variables, capture_output=True, text=True, check=False)
     if done.returncode != 0:
         cause = innermost(done.stdout) if "Caused by: " in done.stdout else _error_lines(done.stdout + done.stderr)
@@ -264,7 +260,7 @@ def arguments_of(pipeline: Pipeline, run: Run, folder: Path, resets: Collection[
     ]  # fmt: skip
 
 
-def _command(
+def _arguments(
     pipeline: Pipeline,
     flink: Flink,
     environment: dict[str, str],
@@ -277,23 +273,24 @@ def _command(
     moved: bool,
 ) -> list[str]:
     return [
-        str(Path(environment["FLINK_BIN_DIR"]) / "flink"), "run", "--detached",
+        "run", "--detached",
         "--jobmanager", rest_address(flink.url),
         f"-D{JOB_ID}={run.job_id}",
         *(f"-D{key}={value}" for key, value in settings.items()),
         *(["--fromSavepoint", pointer(run.snapshot)] if run.snapshot else []),
         *(["--allowNonRestoredState"] if moved else []),
-        *_program(pipeline, job, run, folder, resets),
+        *_program(pipeline, job, run, folder, resets, environment),
     ]  # fmt: skip
 
 
-def _program(pipeline: Pipeline, job: Job, run: Run, folder: Path, resets: Collection[str]) -> list[str]:
+def _program(
+    pipeline: Pipeline, job: Job, run: Run, folder: Path, resets: Collection[str], environment: Mapping[str, str]
+) -> list[str]:
     """The end of Flink's command line: the program of a job, its code in ``folder``/code, and its arguments."""
     code = folder / "code"
     # Flink runs the program as a module, and would prefer a user's module of the same name, such as aggregate.
     entry = folder / f"surecount_{job.kind}.py"
-    entry.unlink(missing_ok=True)
-    entry.symlink_to(program(code, job.kind))
+    write_entry(entry, program(code, job.kind), environment)
     requirements = None if job.is_relay else pipeline.source.requirements
     return [
         "--python", str(entry),

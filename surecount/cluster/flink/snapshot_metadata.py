@@ -1,36 +1,28 @@
 """Read the ``_metadata`` files of snapshots with Flink's own classes, in a JVM.
 
-Runs as a process, ``python -m surecount.cluster.flink.snapshot_metadata READY``, with the environment of Flink's
-command line:
-
-1. It prints its argument when the JVM is up.
-2. For each input line, it prints a JSON list with the content of each snapshot. The line is a JSON object with the
-   paths of snapshots, each with the prefix of surecount's uids if it is of a user's own job.
-3. It exits at the end of its input.
-
 The format of ``_metadata`` depends on Flink's version, so Flink's classes and the connector's serializers read it.
 Files on S3 are downloaded for them, so the JVM needs neither a plugin nor credentials.
 """
 
 from __future__ import annotations
 
-import json
 import re
 import struct
-import sys
-from collections.abc import Callable, Iterable, Iterator
-from functools import cache, partial
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import contextmanager
+from functools import lru_cache, partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from surecount._util.private_parts import java_class, java_member
 from surecount.cluster.flink import s3
-from surecount.cluster.flink.gateway import start_jvm
+from surecount.cluster.flink.client_jvm import client_jvm, is_lost
 from surecount.cluster.flink.outages import OutageError
+from surecount.cluster.flink.storage import Folder
 
-if TYPE_CHECKING:
-    from surecount.cluster.flink.storage import Folder
+Ask = Callable[[dict[str, str]], list[dict[str, Any]]]
+"""Returns the content of the snapshots at some paths. Each path comes with its run's prefix of uids."""
 
 _Content = Callable[[Any], bytes]
 """Returns the bytes of one of Flink's handles of operator state."""
@@ -47,21 +39,27 @@ _READ_UIDS = r"(1_kafka|replayed|(10|15|19|dropped|running)_sink)(_\d+)?|(window
 """The sources, sinks and keyed operators of :mod:`surecount.datastream`, without a prefix."""
 
 
-def main() -> None:
-    """Start the JVM and answer requests."""
-    jvm = start_jvm()
+@contextmanager
+def reader(environment: Mapping[str, str]) -> Iterator[Ask]:
+    """Yield a function that reads snapshots. ``environment`` is that of Flink's command line.
+
+    Its JVM has started by then. That takes seconds, in which a running job may remove the checkpoints that were listed.
+    """
+    with client_jvm(environment) as gateway:
+        jvm = gateway.jvm
+        _initialize_file_systems(jvm)
+        yield lambda paths: [_read(jvm, path, uid_prefix) for path, uid_prefix in paths.items()]
+
+
+@lru_cache(1)
+def _initialize_file_systems(jvm: Any) -> None:
     configuration = java_class(jvm, "GlobalConfiguration").loadConfiguration()
     plugins = java_class(jvm, "PluginUtils").createPluginManagerFromRootFolder(configuration)
     jvm.org.apache.flink.core.fs.FileSystem.initialize(configuration, plugins)
-    print(sys.argv[1], flush=True)
-    for line in sys.stdin:
-        contents = [_read(jvm, path, uid_prefix) for path, uid_prefix in json.loads(line).items()]
-        sys.stdout.write(json.dumps(contents) + "\n")
-        sys.stdout.flush()
 
 
 def _read(jvm: Any, path: str, uid_prefix: str) -> dict[str, Any]:
-    """The fields of a :class:`.Snapshot` that are stored in its files; or path, and error or outage."""
+    """The fields of a :class:`.Snapshot` that are stored in its files; or path and error. Raises OutageError."""
     try:
         is_s3 = s3.is_s3(path)
         metadata, at_ms = _download(jvm, path) if is_s3 else _load(jvm, path)
@@ -85,9 +83,9 @@ def _read(jvm: Any, path: str, uid_prefix: str) -> dict[str, Any]:
             "offsets": sorted(split for operator in operators for split in _splits(jvm, operator, content)),
             "committables": sorted(found for operator in operators for found in _committables(jvm, operator, content)),
         }
-    except OutageError as error:
-        return {"path": path, "outage": [error.message, error.hint]}
-    except Exception as error:  # noqa: BLE001  # Java may throw anything; the caller reports it
+    except Exception as error:  # Java may throw anything; the caller reports it
+        if isinstance(error, OutageError) or is_lost(error):
+            raise
         cause = getattr(error, "java_exception", error)
         return {"path": path, "error": str(cause).splitlines()[0]}
 
@@ -120,7 +118,7 @@ def _opened(handle: Any) -> bytes:
 
 def _download(jvm: Any, path: str) -> tuple[Any, int]:
     """Like :func:`_load`, from a local copy."""
-    folder = _folder(path)
+    folder = Folder(path)
     at_ms = folder.modified_ms(_METADATA)
     with TemporaryDirectory(prefix="surecount-snapshot-") as copy:
         Path(copy, _METADATA).write_bytes(folder.read(_METADATA))
@@ -132,19 +130,12 @@ def _downloaded(path: str, handle: Any) -> bytes:
     stored = handle.getDelegateStateHandle()
     kind = stored.getClass().getSimpleName()
     if kind == "RelativeFileStateHandle":  # its absolute path is that of the local copy
-        return _folder(path).read(stored.getRelativePath())
+        return Folder(path).read(stored.getRelativePath())
     if kind not in ("FileStateHandle", "SegmentFileStateHandle"):
         return _opened(handle)
     parent, _, name = stored.getFilePath().toString().rpartition("/")
     start = stored.getStartPos() if kind == "SegmentFileStateHandle" else 0
-    return _folder(parent).read_part(name, start, stored.getStateSize())
-
-
-def _folder(uri: str) -> Folder:
-    # Imported here, because pyarrow would delay the reading of local snapshots.
-    from surecount.cluster.flink.storage import Folder
-
-    return Folder(uri)
+    return Folder(parent).read_part(name, start, stored.getStateSize())
 
 
 def _is_keyed(operator: Any) -> bool:
@@ -185,12 +176,12 @@ def _committables(jvm: Any, operator: Any, content: _Content) -> Iterator[tuple[
                 yield found.getTransactionalId(), found.getProducerId(), found.getEpoch()
 
 
-@cache  # each part of a Java name is a request to the JVM
+@lru_cache(1)  # each part of a Java name is a request to the JVM
 def _split_serializer(jvm: Any) -> Any:
     return java_class(jvm, "KafkaPartitionSplitSerializer")()
 
 
-@cache
+@lru_cache(1)
 def _collector_serializer(jvm: Any) -> Any:
     """Flink's serializer for the state of sink committers, with the connector's serializer for a transaction."""
     of_transaction = java_member(jvm, "KafkaCommittableSerializer.new()").newInstance(None)
@@ -224,7 +215,3 @@ def _versioned(element: bytes) -> tuple[int, bytes]:
     """Split an element into its serializer's version and the serialized bytes."""
     version, length = struct.unpack_from(">ii", element)
     return version, element[8 : 8 + length]
-
-
-if __name__ == "__main__":
-    main()

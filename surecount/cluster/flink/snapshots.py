@@ -2,25 +2,19 @@
 
 from __future__ import annotations
 
-import json
 import os
 import re
-import subprocess
-import sys
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import ExitStack, contextmanager, suppress
-from contextvars import ContextVar
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from functools import cache
-from subprocess import PIPE
-from tempfile import TemporaryFile
 from typing import Any
 
 from surecount._util.waiting import WaitTimeoutError, wait_until
 from surecount.cluster.flink import s3
-from surecount.cluster.flink.outages import OutageError, repeatable
+from surecount.cluster.flink.outages import repeatable
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.flink.run_ledger import Run, begun
+from surecount.cluster.flink.snapshot_metadata import Ask
+from surecount.cluster.flink.snapshot_metadata import reader as _reader
 from surecount.cluster.flink.storage import Folder, uri_of
 from surecount.cluster.kafka.partition import TopicPartition
 from surecount.errors import SurecountError
@@ -32,10 +26,6 @@ SAVEPOINT_DIR, CHECKPOINT_DIR = "execution.checkpointing.savepoint-dir", "execut
 
 UID_PREFIX = "uid_prefix"
 """The key in a run's ``versions`` for :func:`uid_prefix_of`."""
-
-_READY = "ready"
-_Ask = Callable[[dict[str, str]], list[dict[str, Any]]]
-_kept: ContextVar[Callable[[], _Ask] | None] = ContextVar("reader", default=None)
 
 _COMMITTED = -3
 """The connector's marker for a partition that starts at the offset committed by its consumer group."""
@@ -204,8 +194,7 @@ def read(find_paths: Callable[[], Mapping[str, Run]], environment: Mapping[str, 
     """
     known: dict[str, Snapshot] = {}
     missing: set[str] = set()
-    with kept_reader(environment) as started:
-        ask = started()
+    with _reader(environment) as ask:
         for _ in range(_MAX_LISTINGS):
             paths = find_paths()
             new = {path: uid_prefix_of(run) for path, run in paths.items() if path not in known and path not in missing}
@@ -223,13 +212,8 @@ def read(find_paths: Callable[[], Mapping[str, Run]], environment: Mapping[str, 
 
 
 @repeatable
-def _answers(ask: _Ask, paths: dict[str, str]) -> list[dict[str, Any]]:
-    """Ask the reader's process. Raises its OutageError here."""
-    answers = ask(paths)
-    for content in answers:
-        if "outage" in content:
-            raise OutageError(*content["outage"])
-    return answers
+def _answers(ask: Ask, paths: dict[str, str]) -> list[dict[str, Any]]:
+    return ask(paths)
 
 
 def _parsed(
@@ -278,51 +262,6 @@ def _is_gone(snapshot: Folder, newest: int) -> bool:
         return wait_until(lambda: not is_complete(snapshot), within_s, "its removal")
     except WaitTimeoutError:
         return False
-
-
-@contextmanager
-def kept_reader(environment: Mapping[str, str]) -> Iterator[Callable[[], _Ask]]:
-    """Let all reads in the block share the first one's JVM, so that none has to start while a job is stopped."""
-    with ExitStack() as stack:
-        started = _kept.get() or cache(lambda: stack.enter_context(_reader(environment)))
-        stack.callback(_kept.reset, _kept.set(started))
-        yield started
-
-
-@contextmanager
-def _reader(environment: Mapping[str, str]) -> Iterator[_Ask]:
-    """Start a JVM that reads snapshots, and yield a function that returns the content of those at some paths.
-
-    Each path comes with its run's prefix of uids.
-
-    One JVM serves all requests: it takes seconds to start, but a warm one reads faster than jobs complete checkpoints.
-    """
-    command = [sys.executable, "-m", "surecount.cluster.flink.snapshot_metadata", _READY]
-    with (
-        TemporaryFile("w+") as errors,
-        subprocess.Popen(command, env=dict(environment), text=True, stdin=PIPE, stdout=PIPE, stderr=errors) as reader,
-    ):
-        to, back = reader.stdin, reader.stdout
-        assert to is not None
-        assert back is not None
-
-        def line() -> str:
-            if found := back.readline():
-                return found
-            reader.wait()
-            errors.seek(0)
-            raise SurecountError(f"Flink's classes cannot read snapshots:\n{errors.read()[-2000:]}")
-
-        def ask(paths: dict[str, str]) -> list[dict[str, Any]]:
-            with suppress(BrokenPipeError):  # line() raises, because there is no answer either
-                to.write(json.dumps(paths) + "\n")
-                to.flush()
-            answers: list[dict[str, Any]] = json.loads(line())
-            return answers
-
-        while line() != f"{_READY}\n":  # the JVM may print warnings first
-            pass
-        yield ask
 
 
 def next_offsets(offsets: Iterable[tuple[str, int, int]], run: Run) -> dict[TopicPartition, int]:

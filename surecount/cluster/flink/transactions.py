@@ -2,9 +2,6 @@
 
 from __future__ import annotations
 
-import json
-import subprocess
-import sys
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from types import MappingProxyType
@@ -12,6 +9,8 @@ from typing import Literal
 
 from confluent_kafka import KafkaException
 
+from surecount.cluster.flink.transactions_admin import Question
+from surecount.cluster.flink.transactions_admin import answer as _answer
 from surecount.cluster.kafka import clients
 from surecount.cluster.kafka.partition import TopicPartition
 from surecount.cluster.kafka.refusals import check_allowed
@@ -29,8 +28,6 @@ Outcome = Literal["OPEN", "COMMITTED", "ABORTED", "LOST", "UNKNOWN"]
 _Committable = tuple[str, int, int]
 
 _TIMEOUT_S = 60
-_SEARCH_S = 30
-"""The time to search a topic for one transaction."""
 _RETIRED_MS = 59_993
 """No transactional id can be deleted, and its timeout is all that a producer can leave there. This one is a mark."""
 
@@ -113,26 +110,12 @@ def ask(
 
     ``written`` has the transactions whose outcome is wanted, each with its topic.
     """
-    timeout_s = _TIMEOUT_S + _SEARCH_S * len(written)
-    command = [sys.executable, "-m", "surecount.cluster.flink.transactions_admin"]
-    asked = {"prefixes": list(prefixes), "ended": ENDED, "about": list(about), "written": list(written.items())}
-    question = json.dumps({"properties": for_java(kafka), **asked})
-    try:
-        done = subprocess.run(
-            command, env=dict(environment), input=question, capture_output=True, text=True, check=False,
-            timeout=timeout_s,
-        )  # fmt: skip
-    except subprocess.TimeoutExpired as error:
-        raise SurecountError(f"{kafka.bootstrap_servers} did not list its transactions in {timeout_s} s") from error
-    if done.returncode != 0:
-        raise SurecountError(f"Kafka's Java client cannot be run:\n{done.stderr[-2000:]}")
-    answer = json.loads(done.stdout)
+    answer = _answer(environment, Question(for_java(kafka), [*prefixes], ENDED, [*about], [*written.items()]))
     if "error" in answer:
         failure = DeniedError if "AuthorizationException" in answer["error"] else SurecountError
         raise failure(f"transactions at {kafka.bootstrap_servers} cannot be listed: {answer['error']}")
     found = tuple(
-        Transaction(**{**row, "topic_partitions": tuple((topic, number) for topic, number in row["topic_partitions"])})
-        for row in answer["transactions"]
+        Transaction(**{**row, "topic_partitions": (*row["topic_partitions"],)}) for row in answer["transactions"]
     )
-    outcomes = {tuple(committable): outcome for committable, outcome in answer.get("outcomes", ())}
+    outcomes = dict(answer["outcomes"])
     return AdminAnswer(found, answer["features"], tuple(answer["hidden"]), outcomes)

@@ -1,49 +1,62 @@
-"""Query a Kafka cluster with the Java admin client in the connector's jar.
-
-Runs as a process, ``python -m surecount.cluster.flink.transactions_admin``, with the environment of Flink's command
-line. It reads one line of JSON: the client's ``properties``, ``prefixes`` of transactional ids to list, the states of
-``ended`` transactions, which are left out for other ids, transactional ids to check in ``about``, and transactions with
-their topics in ``written``. It answers with one line of JSON.
-"""
+"""Query a Kafka cluster with the Java admin client in the connector's jar."""
 
 from __future__ import annotations
 
-import json
-import sys
-from typing import Any
+from collections.abc import Mapping, Sequence
+from typing import Any, NamedTuple
 
-from surecount.cluster.flink.gateway import start_jvm
+from surecount.cluster.flink.client_jvm import client_jvm, is_lost
 
 _TIMEOUTS = {"request.timeout.ms": "10000", "default.api.timeout.ms": "20000"}
+_WITHIN_S = 60
+_SEARCH_S = 30
+"""The time to search a topic for one transaction."""
 
 
-def main() -> None:
-    """Answer one request."""
-    request = json.loads(sys.stdin.readline())
-    jvm = start_jvm()
-    properties = jvm.java.util.Properties()
-    for name, value in {**_TIMEOUTS, **request["properties"]}.items():
-        properties.setProperty(name, value)
-    try:
-        admin = jvm.org.apache.flink.kafka.shaded.org.apache.kafka.clients.admin.AdminClient.create(properties)
+class Question(NamedTuple):
+    """What to ask, as the client with these ``properties``.
+
+    Transactions in the ``ended`` states are listed only if their id has one of the ``prefixes``. ``about`` has ids to
+    check for rights, and ``written`` transactions of a snapshot, each with its topic.
+    """
+
+    properties: Mapping[str, str]
+    prefixes: list[str]
+    ended: Sequence[str]
+    about: list[str]
+    written: list[tuple[tuple[str, int, int], str]]
+
+
+def answer(environment: Mapping[str, str], question: Question) -> dict[str, Any]:
+    """The members of an ``AdminAnswer``, or an ``error``. ``environment`` is that of Flink's command line."""
+    with client_jvm(environment, _WITHIN_S + _SEARCH_S * len(question.written)) as gateway:
+        jvm = gateway.jvm
+        properties = jvm.java.util.Properties()
+        for name, value in {**_TIMEOUTS, **question.properties}.items():
+            properties.setProperty(name, value)
         try:
-            answer = {
-                "transactions": _transactions(admin, request["prefixes"], request["ended"]),
-                "features": _features(admin),
-                "hidden": _hidden(admin, request["about"]),
-                "outcomes": [
-                    (committable, jvm.surecount.sink.Outcomes(admin, properties, topic).of(*committable).name())
-                    for committable, topic in request["written"]
-                ],
-            }
-        finally:
-            admin.close()
-    except Exception as error:  # noqa: BLE001  # Java may throw anything; the caller reports it
-        answer = {"error": _cause(error)}
-    sys.stdout.write(json.dumps(answer) + "\n")
+            admin = getattr(jvm, "org.apache.flink.kafka.shaded.org.apache.kafka.clients.admin.AdminClient").create(
+                properties
+            )
+            try:
+                return {
+                    "transactions": _transactions(admin, question.prefixes, question.ended),
+                    "features": _features(admin),
+                    "hidden": _hidden(admin, question.about),
+                    "outcomes": [
+                        (committable, jvm.surecount.sink.Outcomes(admin, properties, topic).of(*committable).name())
+                        for committable, topic in question.written
+                    ],
+                }
+            finally:
+                admin.close()
+        except Exception as error:  # Java may throw anything; the caller reports it
+            if is_lost(error):
+                raise
+            return {"error": _cause(error)}
 
 
-def _transactions(admin: Any, prefixes: list[str], ended: list[str]) -> list[dict[str, Any]]:
+def _transactions(admin: Any, prefixes: list[str], ended: Sequence[str]) -> list[dict[str, Any]]:
     listed = admin.listTransactions().all().get().toArray()
     wanted = [
         listing.transactionalId()
@@ -104,7 +117,3 @@ def _cause(error: Exception) -> str:
     while cause.getCause() is not None:
         cause = cause.getCause()
     return str(cause.toString())
-
-
-if __name__ == "__main__":
-    main()

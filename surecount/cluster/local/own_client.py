@@ -8,6 +8,7 @@ import os
 import shutil
 import sys
 from contextlib import suppress
+from functools import lru_cache
 from pathlib import Path
 
 from surecount._util.temporary import Folder
@@ -52,7 +53,13 @@ def environment(url: str) -> dict[str, str]:
 
 def environment_for(flink: Flink) -> dict[str, str]:
     """Return the environment variables for Flink's command line, for any cluster."""
-    return _prepared_client(flink.url) or environment(flink.url)
+    return _prepared_client(flink.url) or dict(_kept_client(flink.url, frozenset(os.environ.items())))
+
+
+@lru_cache(8)
+def _kept_client(url: str, _variables: frozenset[tuple[str, str]]) -> dict[str, str]:
+    """The same environment again, so that its users share a JVM."""
+    return environment(url)
 
 
 def _prepared_client(url: str) -> dict[str, str] | None:

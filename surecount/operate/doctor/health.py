@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from functools import cached_property, partial
 from typing import NamedTuple
@@ -16,10 +15,9 @@ from surecount.cluster.flink import metrics
 from surecount.cluster.flink.lost_channels import fix_of
 from surecount.cluster.flink.rest import RUNNING_STATES, Flink, FlinkJob
 from surecount.cluster.flink.run_ledger import Ledger, Run, run_of
-from surecount.cluster.flink.snapshots import Folders, kept_reader
+from surecount.cluster.flink.snapshots import Folders
 from surecount.cluster.kafka.refusals import mend_of
 from surecount.cluster.kafka.topics import ids_of
-from surecount.cluster.local.own_client import environment_for
 from surecount.errors import SurecountError
 from surecount.history.cuts.checkpointed_output import left_unwritten
 from surecount.model.config import Job, Kafka, Pipeline
@@ -215,12 +213,8 @@ def _listed_jobs(flink: Flink, names: Collection[str] | None) -> Iterator[_Liste
     newest = {job.name: job for job in reversed(jobs)}
     doubled = runs_twice(jobs)
     folders, stale = or_unknown(lambda: Folders.of(flink)), or_unknown(lambda: metrics.refresh(flink))
-    with ExitStack() as stack:
-        if any(job.state == "CANCELED" for job in newest.values()):
-            with suppress(SurecountError):  # each check that needs a snapshot reports it
-                stack.enter_context(kept_reader(environment_for(flink)))
-        for job in jobs:
-            yield _ListedJob(flink, folders, stale, job, doubled.get(job.id), is_replaced=newest[job.name] != job)
+    for job in jobs:
+        yield _ListedJob(flink, folders, stale, job, doubled.get(job.id), is_replaced=newest[job.name] != job)
 
 
 def _findings_of_job(listed: _ListedJob) -> Iterator[Finding]:

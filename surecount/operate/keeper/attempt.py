@@ -11,7 +11,7 @@ from surecount.cluster.flink import job_jars
 from surecount.cluster.flink.launchers import refuse_own_jobs
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.flink.run_ledger import Ledger, Run
-from surecount.cluster.flink.snapshots import Folders, kept_reader
+from surecount.cluster.flink.snapshots import Folders
 from surecount.errors import SurecountError
 from surecount.history.generations import runs_of
 from surecount.history.journal.reading import read_decided
@@ -39,8 +39,7 @@ class Attempt:
 
     def run(self, deploy: Callable[[], None]) -> None:
         """Resume the jobs, deploy the file, and remove the snapshots that restarts have left behind."""
-        with kept_reader(self.environment):
-            self._resume()
+        self._resume()
         if held := [job.name for job in self._jobs() if self._is_held(job)]:
             self.tell(f"{' and '.join(held)} was stopped, and stays so until `surecount start` or `surecount deploy`")
             return

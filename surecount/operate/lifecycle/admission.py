@@ -29,7 +29,6 @@ from surecount.cluster.flink.snapshots import (
     Folders,
     is_complete,
     job_id_in,
-    kept_reader,
     made_by,
     read,
 )
@@ -164,7 +163,7 @@ def admit(request: Request, flink: Flink, environment: Mapping[str, str], on_not
     except SurecountError as error:
         return Answer(refusal=str(error))
     try:
-        with kept_reader(environment), outages.waited_for(_OUTAGE_S, on_note):
+        with outages.waited_for(_OUTAGE_S, on_note):
             return _Admission(request, pipeline, flink, environment, on_note).answer()
     except SurecountError as error:
         return Answer(refusal=f"{error}\n  → {launcher_rules.where_options_go(request.launcher)}")

@@ -17,7 +17,7 @@ from surecount.cluster.flink.launch import WaitingClient
 from surecount.cluster.flink.launchers import refuse_on_application
 from surecount.cluster.flink.rest import Flink, FlinkJob
 from surecount.cluster.flink.run_ledger import Ledger, Run, hash_of, newest, run_of
-from surecount.cluster.flink.snapshots import Folders, Snapshot, kept_reader, latest, read
+from surecount.cluster.flink.snapshots import Folders, Snapshot, latest, read
 from surecount.cluster.flink.steps import OnStep, Step, ignore_step, noted
 from surecount.errors import SurecountError
 from surecount.history.defaults import continuing
@@ -261,7 +261,6 @@ class Life:
             with noted(not_stopped([job])):
                 prove_ledgers(self._folders(), [job.name])  # at once, since the build takes seconds
                 waiting = stack.enter_context(building)
-                stack.enter_context(kept_reader(self._environment))
                 self.prove_restart([job])
             yield waiting
 

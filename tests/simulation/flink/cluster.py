@@ -72,7 +72,8 @@ class Cluster:
     def _replace_flink(self, patch: pytest.MonkeyPatch) -> None:
         patch.setattr(rest, "_request", Rest(self).request)
         patch.setattr(launch, "subprocess", Programs(self))
-        patch.setattr(transactions, "subprocess", Programs(self))
+        patch.setattr(launch, "FlinkRun", Programs(self).flink_run)
+        patch.setattr(transactions, "_answer", Programs(self).answer)
         patch.setattr(snapshots, "_reader", self._snapshot_reader)
         patch.setattr(trial, "_ask", partial(trial_process.ask, self.world.folder))
 

@@ -6,8 +6,9 @@ import json
 import subprocess
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Self
+from typing import TYPE_CHECKING, Any
 
+from surecount.cluster.flink.transactions_admin import Question
 from tests.simulation.errors import Unsupported
 from tests.simulation.flink import graph
 from tests.simulation.flink.sinks import outcome_of
@@ -23,73 +24,58 @@ _STATES = {"open": "Ongoing", "committed": "CompleteCommit", "aborted": "Complet
 
 
 class Programs:
-    """Replaces the module ``subprocess`` where commands start a JVM."""
-
-    PIPE, STDOUT, TimeoutExpired = subprocess.PIPE, subprocess.STDOUT, subprocess.TimeoutExpired
+    """Replaces what commands do in a JVM."""
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
 
-    def run(self, command: Sequence[str], env: Mapping[str, str], **options: Any) -> subprocess.CompletedProcess:
-        if command[1:4] == ["run", "--target", "local"]:
-            return self._run_locally(command, env)
-        if command[1] == "run":
-            client = self.Popen(command, env)
-            output, errors = client.communicate()
-            return subprocess.CompletedProcess(command, client.returncode, output, errors)
-        if command[-1] != "surecount.cluster.flink.transactions_admin":
-            raise Unsupported(f"the program {command}")
-        self._cluster.world.sleep(JVM_START_S)
-        answer = _transactions(self._cluster.world.kafka.transactions, json.loads(options["input"]))
-        return subprocess.CompletedProcess(command, 0, json.dumps(answer), "")
+    def flink_run(self, arguments: Sequence[str], environment: Mapping[str, str]) -> _FlinkRun:
+        return _FlinkRun(self._cluster, arguments, environment)
 
-    def _run_locally(self, command: Sequence[str], env: Mapping[str, str]) -> subprocess.CompletedProcess:
+    def answer(self, _environment: Mapping[str, str], question: Question) -> dict[str, object]:
+        self._cluster.world.sleep(JVM_START_S)
+        return _transactions(self._cluster.world.kafka.transactions, question._asdict())
+
+    def run(self, command: Sequence[str], env: Mapping[str, str], **_: object) -> subprocess.CompletedProcess:
         """Run a bounded job to its end. The cluster stands in for the mini-cluster, and does not list it."""
+        if command[1:4] != ["run", "--target", "local"]:
+            raise Unsupported(f"the program {command}")
         cluster, job_id = self._cluster, f"{self._cluster.world.chance.getrandbits(128):032x}"
-        self.Popen([*command[:2], f"{_JOB_ID}{job_id}", *command[2:]], env).communicate()
+        self.flink_run([f"{_JOB_ID}{job_id}", *command[2:]], env).finish()
         job = cluster.unlist(job_id)
         while not job.has_ended:
             cluster.world.sleep(JVM_START_S)
         return subprocess.CompletedProcess(command, int(job.state != "FINISHED"), job.state, "")
 
-    def Popen(self, command: Sequence[str], env: Mapping[str, str], **_: object) -> _FlinkRun:
-        return _FlinkRun(self._cluster, command, env)
-
 
 class _FlinkRun:
-    """``flink run``, which has built its job, and submits it at :meth:`communicate`."""
-
-    stdout = ("waiting for the savepoint\n",)
+    """``flink run``, which has built its job, and submits it at :meth:`finish`."""
 
     def __init__(self, cluster: Cluster, command: Sequence[str], variables: Mapping[str, str]) -> None:
         def option(name: str) -> str:
             return command[command.index(name) + 1]
 
         self._cluster = cluster
-        self.returncode: int | None = None
+        self.has_ended = False
+        self._awaits_savepoint = "--await-savepoint" in command
         self._job_id = next(part for part in command if part.startswith(_JOB_ID)).removeprefix(_JOB_ID)
         self._origin = option("--fromSavepoint") if "--fromSavepoint" in command else None
         kind = Path(option("--python")).stem.removeprefix("surecount_")
         self._graph = graph.build(kind, command[command.index("--pipeline") :], variables)
         cluster.world.sleep(JVM_START_S)
 
-    def __enter__(self) -> Self:
-        return self
+    def prints(self, _line: str) -> bool:
+        return True
 
-    def __exit__(self, *_: object) -> None:
-        pass
-
-    def poll(self) -> int | None:
-        return self.returncode
-
-    def communicate(self, savepoint: str | None = None) -> tuple[str, str]:
+    def finish(self, savepoint: str = "") -> tuple[int, str]:
+        had_ended, self.has_ended = self.has_ended, True
+        if had_ended or (self._awaits_savepoint and not savepoint):
+            return 1, ""
         cluster, origin = self._cluster, json.loads(savepoint) if savepoint else self._origin
         cluster.world.call()
         if cluster.world.write(f"submit {self._graph.name}", lambda: cluster.submit(self._job_id, self._graph, origin)):
-            self.returncode = 0
-            return f"Job has been submitted with JobID {self._job_id}\n", ""
-        self.returncode = 1
-        return "DuplicateJobSubmissionException: Job has already been submitted.\n", ""
+            return 0, f"Job has been submitted with JobID {self._job_id}\n"
+        return 1, "DuplicateJobSubmissionException: Job has already been submitted.\n"
 
 
 def _transactions(coordinator: TransactionCoordinator, question: Mapping[str, Any]) -> dict[str, object]:

@@ -135,20 +135,3 @@ def test_a_recovered_savepoint_has_the_translated_offsets_of_the_ledger() -> Non
     for old in (checkpoint(brought, 6), checkpoint(RUN, 6)):
         with pytest.raises(SurecountError, match="before the topics were restored"):
             with_translated_offsets(old, [brought, died_at_once])
-
-
-def test_reads_share_a_kept_reader_until_its_block_ends(monkeypatch):
-    events = []
-
-    @contextmanager
-    def reader(_environment):
-        events.append("start")
-        yield lambda _: events.append("read") or []
-        events.append("end")
-
-    monkeypatch.setattr(snapshots, "_reader", reader)
-    with snapshots.kept_reader({}):
-        snapshots.read(dict, {})
-        snapshots.read(dict, {})
-    snapshots.read(dict, {})
-    assert events == ["start", "read", "read", "end", "start", "read", "end"]
