@@ -23,6 +23,7 @@ from benchmarks import (
     running,
     shards,
     sizing,
+    starts,
     subtotals,
 )
 from benchmarks.breadth.cases import CASES as BREADTH_CASES
@@ -195,11 +196,20 @@ def running_command(
 
 @app.command("one-process")
 def one_process_command(
+    context: typer.Context,
     rounds: Annotated[int, typer.Option(min=1, help="Measure this often.")] = 3,
     seconds: Annotated[float, typer.Option(min=1, help="Watch memory and CPU for this long.")] = 60,
 ) -> None:
     """Measure `serve --with-job` for a small team: memory, cores, and the time until it counts."""
-    one_process.run(rounds, seconds)
+    one_process.run(rounds, seconds, context.obj.released)
+
+
+@app.command("starts")
+def starts_command(
+    context: typer.Context, rounds: Annotated[int, typer.Option(min=1, help="Measure this often.")] = 3
+) -> None:
+    """Measure the CPU time of `submit` and `start` in all processes, also for the checkout of --released."""
+    starts.run(rounds, context.obj.released)
 
 
 @app.command("subtotals")

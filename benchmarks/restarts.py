@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import subprocess
-import sys
 import tempfile
 from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager
@@ -11,16 +9,14 @@ from pathlib import Path
 
 from benchmarks.gaps import CHECKPOINT_MS, OUT_OF_ORDERNESS_MS, PIPELINE, WINDOW_MS, Gap, Gaps, print_tables, under_load
 from benchmarks.peers.flink_sql.peer import FlinkSql
-from benchmarks.peers.ours.checkout import python_of
+from benchmarks.peers.ours.checkout import command_of, pythons_of
 from benchmarks.peers.work import Work
-from benchmarks.session import RELEASED, check_names
+from benchmarks.session import check_names
 from benchmarks.stage import Stage
 from surecount.cluster.local.stack import Stack
-from surecount.errors import SurecountError
 
 _SQL = "flink-sql"
 _SUBTASKS = 2
-_PYTHON = [sys.executable, "-P"]
 
 
 def run(
@@ -37,8 +33,8 @@ def run(
 
     Only surecount ``rescales``. That warms both TaskManagers, and so shortens its first recovery.
     """
-    pythons = {"surecount": _PYTHON, _SQL: _PYTHON}
-    pythons |= {RELEASED: python_of(released)} if released else {}
+    pythons = pythons_of(released)
+    pythons[_SQL] = pythons["surecount"]
     check_names(only, pythons)
     measured: dict[str, list[Gap]] = {}
     for name in [*(only or pythons)] * stacks:
@@ -48,8 +44,12 @@ def run(
             else:
                 running = _ours(on, pythons[name], rate, warm_up_s, (4, _SUBTASKS) if rescales else ())
             with running as gaps:
-                for _ in range(rounds):
-                    gaps.kill("a TaskManager", on.stack.taskmanagers()[gaps.busy_taskmanager()])
+                for number in range(rounds):
+                    # After the first kill, the only spare is the TaskManager that has just been restarted.
+                    gaps.kill(
+                        "to a new TaskManager" if number else "to a spare",
+                        on.stack.taskmanagers()[gaps.busy_taskmanager()],
+                    )
         for what, found in gaps.measured.items():
             measured.setdefault(f"{what}: {name}", []).extend(found)
     print_tables(dict(sorted(measured.items())), rate)
@@ -59,13 +59,13 @@ def run(
 def _ours(on: Stage, python: list[str], rate: int, warm_up_s: int, parallelisms: Sequence[int]) -> Iterator[Gaps]:
     pipeline, file = on.pipeline("life", PIPELINE)
     with under_load(on, pipeline, pipeline.aggregate_job.name, rate) as gaps:
-        _command(on, python, "submit", file, "--parallelism", _SUBTASKS)
+        command_of(python, on.stack, "submit", file, "--parallelism", _SUBTASKS)
         gaps.warm_up(warm_up_s)
         for parallelism in parallelisms:
             with gaps.measure(f"rescale to {parallelism}"):
-                _command(on, python, "rescale", file, "--parallelism", parallelism)
+                command_of(python, on.stack, "rescale", file, "--parallelism", parallelism)
         yield gaps
-    _command(on, python, "audit", file)
+    command_of(python, on.stack, "audit", file)
 
 
 @contextmanager
@@ -86,14 +86,9 @@ def _stage(python: list[str]) -> Iterator[Stage]:
     with tempfile.TemporaryDirectory(prefix="surecount-bench-") as folder:
         on = Stage(Stack(Path(folder, "stack")), Path(folder))
         try:
-            _command(on, python, "up", "--ha", "--taskmanagers=2", "--slots=2", "--kafka-port=0", "--flink-port=0")
+            command_of(
+                python, on.stack, "up", "--ha", "--taskmanagers=2", "--slots=2", "--kafka-port=0", "--flink-port=0"
+            )
             yield on
         finally:
             on.stack.down(purge=True)
-
-
-def _command(on: Stage, python: list[str], *arguments: object) -> None:
-    command = [*python, "-m", "surecount.cli.main", *arguments, "--dir", on.stack.directory]
-    done = subprocess.run([*map(str, command)], capture_output=True, text=True, check=False)
-    if done.returncode:
-        raise SurecountError(f"`surecount {arguments[0]}` failed:\n{done.stdout}{done.stderr}", exit_code=1)

@@ -103,5 +103,23 @@ def settings(work: Work) -> dict[str, str]:
     }
 
 
+def small_team_command(name: str, servers: str, folder: Path) -> list[str]:
+    """Build the meter of the small team, for the topics that begin with ``name``, and return its command."""
+    package(_PROJECT)
+    own = {
+        "bootstrap.servers": servers,
+        "application.id": f"{name}.streams",
+        "processing.guarantee": "exactly_once_v2",
+        "commit.interval.ms": "5000",  # as often as surecount's running totals
+        "producer.transaction.timeout.ms": "60000",
+        "group.instance.id": "only",  # so a restart does not wait for the old session to end
+        "state.dir": str(folder / "state"),
+    }
+    target = _PROJECT / "target"
+    options = [*jvm.QUIET, *jvm.FRUGAL, f"-Djava.io.tmpdir={folder}", "--enable-native-access=ALL-UNNAMED"]
+    options += ["-Dorg.slf4j.simpleLogger.defaultLogLevel=error", "-cp", f"{target}/kafka-streams.jar:{target}/lib/*"]
+    return [str(find_java()), *options, "peer.SmallTeam", name, json.dumps(own)]
+
+
 def _application(work: Work) -> str:
     return f"{work.results}.streams"

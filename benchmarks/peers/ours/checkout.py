@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import os
+import subprocess
 import sys
 from pathlib import Path
 
+from surecount.cluster.local.stack import Stack
 from surecount.errors import SurecountError
 
 
@@ -19,5 +21,18 @@ def python_of(checkout: Path) -> list[str]:
         raise SurecountError(f"{root} has no jars", f"run `make setup` in {checkout}")
     own = root / ".venv/bin/python"
     if own.exists():
-        return [os.fspath(own), "-P"]
+        return ["env", "-u", "PYTHONPATH", os.fspath(own), "-P"]
     return ["env", f"PYTHONPATH={root}", sys.executable, "-P"]
+
+
+def pythons_of(released: Path | None) -> dict[str, list[str]]:
+    """The Python of this checkout and, if it is given, of the ``released`` one, by the names that tables use."""
+    return {"surecount": [sys.executable, "-P"]} | ({"released": python_of(released)} if released else {})
+
+
+def command_of(python: list[str], stack: Stack, *arguments: object) -> None:
+    """Run a command of surecount on a stack. Raises SurecountError."""
+    command = [*python, "-m", "surecount.cli.main", *arguments, "--dir", stack.directory]
+    done = subprocess.run([*map(str, command)], capture_output=True, text=True, check=False)
+    if done.returncode:
+        raise SurecountError(f"`surecount {arguments[0]}` failed:\n{done.stdout}{done.stderr}", exit_code=1)
