@@ -3,30 +3,28 @@
 # These tags move. `make images` writes what they are now, by digest, into deploy/images.env, for builds to use.
 ARG MAVEN_IMAGE=maven:3.10-eclipse-temurin-25
 ARG JAVA_IMAGE=eclipse-temurin:25-jre
-ARG PYTHON_BUILD_IMAGE=python:3.14
 ARG PYTHON_IMAGE=python:3.14-slim
 
 FROM ${JAVA_IMAGE} AS java
 
-# The whole Python image, for its compiler: one of the locked packages comes as source.
-FROM ${PYTHON_BUILD_IMAGE} AS packages
+FROM ${PYTHON_IMAGE} AS packages
 WORKDIR /opt/surecount
-COPY requirements.lock ./
+COPY requirements.lock deploy/wheel/pyflink_files.py ./
 # At the path where it will be used: a virtual environment cannot be moved.
 RUN python -m venv .venv \
-    && .venv/bin/pip install --no-cache-dir --disable-pip-version-check --no-deps --require-hashes -r requirements.lock
+    && .venv/bin/pip install --no-cache-dir --disable-pip-version-check --no-deps --require-hashes -r requirements.lock \
+    && .venv/bin/python pyflink_files.py
 
 FROM ${MAVEN_IMAGE} AS jars
 WORKDIR /opt/surecount
 COPY java java
 COPY surecount/_util/private_parts.txt surecount/_util/
-# CI runs the tests of the jar. A JRE lacks jcmd, which writes the class archives.
+# CI runs the tests of the jar.
 COPY --from=packages /opt/surecount/.venv/lib lib
 RUN mvn --batch-mode --quiet --file java/pom.xml -Dmaven.test.skip=true package \
-        -Dflink.home="$(echo "$PWD"/lib/python*/site-packages/pyflink)" \
-    && jlink --add-modules jdk.jcmd --output /opt/jcmd
+        -Dflink.home="$(echo "$PWD"/lib/python*/site-packages/pyflink)"
 
-FROM ${PYTHON_IMAGE} AS runtime
+FROM ${PYTHON_IMAGE}
 # A number, so that Kubernetes can tell that it is not root. The folders are made here for their owner: a volume that
 # is mounted there for the first time takes it on.
 RUN groupadd --gid 9999 surecount \
@@ -49,15 +47,8 @@ RUN .venv/bin/python -m compileall -q surecount udfs jobs \
     && chmod 755 /usr/local/bin/surecount
 ENV JAVA_HOME=/opt/java/openjdk \
     SURECOUNT_ROLE_DIR=/var/lib/surecount
-
-# Run a job on a stack, and archive the classes of its JVMs. Without the archives, the image only starts more slowly.
-FROM runtime AS archives
-COPY --from=jars /opt/jcmd/ /opt/jcmd/
-RUN PATH=$PATH:/opt/jcmd/bin .venv/bin/python -m surecount.operate.lifecycle.class_archive || echo "no class archives were made"
-RUN mkdir -p /made && (cp -a java/target/archives java/target/lib /made || true) && chmod -R a+rX /made
-
-FROM runtime
-COPY --from=archives /made java/target
+# Java's ahead-of-time caches. Without them, the image only starts more slowly.
+RUN .venv/bin/python -m surecount.cluster.local.cache_maker && chmod -R a+rX java/target/caches
 USER 9999:9999
 WORKDIR /pipelines
 ENTRYPOINT ["/opt/surecount/deploy/entrypoint.sh"]

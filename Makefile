@@ -11,17 +11,17 @@ PACKAGES := $(VENV)/.runtime
 TOOLS := $(VENV)/.installed
 COMPILED := $(VENV)/.compiled
 JARS := java/target/.fetched
-ARCHIVES := java/target/archives/.made
+CACHES := java/target/caches/.made
 PREPARE := $(MAKE) --silent --no-print-directory --jobs=2 CHECK_MACHINE="$(PYTHON) deploy/wheel/jars.py"
 INSTALL := $(BIN)/python deploy/install.py
 
-.PHONY: help setup docs dist demo bench test test-release test-containers lint lock images clean
+.PHONY: help setup docs dist demo bench test test-release test-containers lint lock classes images clean
 
 help: ## this list
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 12
 
-setup: ## .venv with surecount and the tools for developing, the jars, and class archives for quicker starts
-	@+$(PREPARE) $(TOOLS) $(ARCHIVES) $(COMPILED)
+setup: ## .venv with surecount and the tools for developing, the jars, and Java's caches for quicker starts
+	@+$(PREPARE) $(TOOLS) $(CACHES) $(COMPILED)
 
 docs: $(TOOLS) $(VENV)-docs/.installed ## the docs site, in build/site, and its pages that follow from the code
 	@$(BIN)/python -m docs.generate
@@ -69,6 +69,9 @@ lock: ## pin what pyproject.toml asks for, with hashes, for production and for d
 	@$(LOCK) --extra dev --constraint requirements.lock --output-file requirements-dev.lock pyproject.toml
 	@$(LOCK) --output-file deploy/installer.lock deploy/installer.in
 	@$(LOCK) --output-file docs/requirements.lock docs/requirements.in
+
+classes: setup ## record which classes Flink and Kafka load, for Java's caches; after an upgrade of these or of Java
+	@$(BIN)/python -m tests.support.class_lists
 
 images: ## pin base images and those of monitoring by digest, in deploy/images.env; asks their registry with docker
 	@sed -n -e 's/^ARG \([A-Z_]*_IMAGE\)=\(.*\)/\1 \2/p' -e 's/^ *image: $${\([A-Z_]*_IMAGE\):-\(.*\)}$$/\1 \2/p' \
@@ -121,7 +124,7 @@ $(JARS): java/pom.xml $(shell find java/src -name '*.java') surecount/_util/priv
 		-Dflink.home="$$(echo $(CURDIR)/$(VENV)/lib/python*/site-packages/pyflink)"
 	@touch $@
 
-$(ARCHIVES): $(PACKAGES) $(JARS) surecount/operate/lifecycle/class_archive.py surecount/cluster/local/client/flink
-	@echo "running a job on a stack, to archive Java classes for quicker starts …"
-	@$(BIN)/python -m surecount.operate.lifecycle.class_archive
+$(CACHES): $(PACKAGES) $(JARS) $(wildcard surecount/cluster/local/classes/*) surecount/cluster/local/aot_cache.py
+	@echo "making Java's ahead-of-time caches, for quicker starts …"
+	@$(BIN)/python -m surecount.cluster.local.cache_maker
 	@touch $@

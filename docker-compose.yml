@@ -90,7 +90,6 @@ services:
       args: # set by `docker compose --env-file deploy/images.env build`; the Dockerfile has defaults
         - MAVEN_IMAGE
         - JAVA_IMAGE
-        - PYTHON_BUILD_IMAGE
         - PYTHON_IMAGE
     hostname: kafka-1
     command: ["--watch=broker 1 kafka-1:9092", broker, "1"]

@@ -20,7 +20,7 @@
   <artifactId>surecount-flink</artifactId>
   <!-- The layout version of the bytes that Java and Python exchange (RecordBatchLayout.VERSION), then a revision.
        Raise the revision, also in surecount/cluster/flink/job_jars.py, when jobs rely on something new in the jar. -->
-  <version>7.4</version>
+  <version>7.5</version>
 
   <properties>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
@@ -189,6 +189,7 @@
           <archive>
             <manifestEntries>
               <Premain-Class>surecount.FatalErrors</Premain-Class>
+              <Can-Retransform-Classes>true</Can-Retransform-Classes>
             </manifestEntries>
           </archive>
         </configuration>

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import sys
 from contextlib import ExitStack, suppress
 from functools import partial
 from pathlib import Path
@@ -16,7 +15,7 @@ from surecount.answers.view.access import ensure_token
 from surecount.cli.audit_runner import Parallelism
 from surecount.cli.console import FLINK_VARIABLE, Directory, FlinkUrl, PipelineFile, listen_address, out
 from surecount.cli.login import print_link
-from surecount.cluster.local.parts import keep_running
+from surecount.cluster.local.parts import forked_python, keep_running
 from surecount.cluster.local.processes import owner_of_port
 from surecount.cluster.local.stack import DEFAULT_DIRECTORY
 from surecount.cluster.local.storage import Storage
@@ -27,9 +26,6 @@ from surecount.operate.lifecycle.clusters import cluster_if_any, flink_url
 from surecount.operate.lifecycle.what_runs import NOTES_VARIABLE, WhatRuns, notes_in
 
 _PARTS = ("view", "audit", "monitor")
-# -P: no module in the working directory may hide one that surecount imports.
-_PYTHON = (sys.executable, "-P", "-u", "-m")
-_SURECOUNT = (*_PYTHON, "surecount.cli.main")
 
 
 def serve(
@@ -76,12 +72,11 @@ def serve(
     what_runs = WhatRuns(pipeline, cluster, notes_in(directory, environment), partial(_print, "file"))
     loaded = what_runs.written
     parts = _chosen(without or [], may_be_none=with_job)
-    keeper = None if storage is None else _keeper(loaded.name, pipeline, directory, storage, environment)
     if sample is not None and not 0 < sample <= 1:
         raise SurecountError(f"--sample {sample}: not a fraction", "write a number above 0 and up to 1, such as 0.05")
-    if keeper is None and parts != ["view"]:
+    if storage is None and parts != ["view"]:
         flink_url(directory, flink)  # raises if there is no cluster to ask
-    if keeper is None:
+    if storage is None:
         what_runs.pipeline()
         if not what_runs.is_of_run:  # refuse what each part would refuse
             opening.opened(loaded, directory, flink, needs_generation=False)
@@ -97,12 +92,20 @@ def serve(
         "audit": ["--follow", *_options(state=audits, sample=sample, parallelism=parallelism)],
         "monitor": _options(listen=metrics, audit=audits, backups=backups),
     }
-    commands = {part: [*_SURECOUNT, part, *options[part], f"--dir={directory}", "--", str(pipeline)] for part in parts}
-    if keeper is None:
-        keep_running(commands, environment, _print)
-        return
-    with keeper.flink():
-        keep_running(commands, environment, _print, [keeper.keep])
+    modules = [f"surecount.cli.{part}" for part in parts] + (["surecount.cli.deploy"] if with_job else [])
+    with forked_python(modules, environment) as python:
+        arguments = [f"--dir={directory}", "--", str(pipeline)]
+        commands = {part: [*python, "-m", "surecount.cli.main", part, *options[part], *arguments] for part in parts}
+        if storage is None:
+            keep_running(commands, environment, _print)
+            return
+        attempt, stop = ([*python, "-m", "surecount.cli.with_job", step, *arguments] for step in ("attempt", "stop"))
+        keeper = Keeper(loaded.name, directory, storage, Commands(attempt, stop, environment), partial(_print, "job"))
+        with keeper.flink():
+            # The audit and the monitor would each start a JVM to examine a job that is about to run again.
+            keep_running(
+                commands, environment, _print, [keeper.keep], lambda part: part != "view" and keeper.is_resuming
+            )
 
 
 def _print(part: str, line: str) -> None:
@@ -119,14 +122,6 @@ def _check_job_options(with_job: bool, data: str | None, flink: str | None) -> N
         raise SurecountError(
             f"--with-job runs a Flink of its own, but --flink or {FLINK_VARIABLE} names another", "leave one out"
         )
-
-
-def _keeper(name: str, pipeline: Path, directory: Path, storage: Storage, environment: dict[str, str]) -> Keeper:
-    attempt, stop = (
-        [*_PYTHON, "surecount.cli.with_job", step, f"--dir={directory}", "--", str(pipeline)]
-        for step in ("attempt", "stop")
-    )
-    return Keeper(name, directory, storage, Commands(attempt, stop, environment), partial(_print, "job"))
 
 
 def _chosen(without: list[str], *, may_be_none: bool) -> list[str]:

@@ -70,9 +70,9 @@ def test_the_documented_commands_count_through_a_kill(cluster):
 
 
 @pytest.mark.parametrize("service", ["kafka-1", "jobmanager-1", "taskmanager-2"])
-def test_a_server_uses_its_class_archive(cluster, service):
+def test_a_server_uses_its_ahead_of_time_cache(cluster, service):
     maps = cluster.compose(f"exec -T {service} sh -c 'cat /proc/[0-9]*/maps'", codes=None).stdout
-    assert f"/archives/{service.partition('-')[0]}.jsa" in maps
+    assert f"/caches/{'broker' if service == 'kafka-1' else 'flink'}-" in maps
 
 
 def test_the_books_balance_after_crashes_under_load(cluster):

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from surecount._util import text_files
-from surecount.answers.view.database import secret
+from surecount.answers.view.secret_files import secret
 from surecount.cli.test import _lines
 from surecount.errors import SurecountError
 from surecount.feed.spool.limits import Tokens

@@ -8,7 +8,7 @@ from pathlib import Path
 from urllib.parse import quote
 
 from surecount.answers.view import places
-from surecount.answers.view.database import secret
+from surecount.answers.view.secret_files import secret
 from surecount.cluster.flink.storage import Folder
 from surecount.errors import SurecountError
 from surecount.model.config import Pipeline

@@ -25,11 +25,12 @@ from starlette.routing import Route
 
 from surecount.answers.view import downloads, queries
 from surecount.answers.view.answers import Answer, Answers, AsOf, NotYetError
-from surecount.answers.view.database import UnavailableError, secret
+from surecount.answers.view.database import UnavailableError
 from surecount.answers.view.explaining import ForbiddenError, ReadHistory, check_enabled, explained
 from surecount.answers.view.key_search import LONGEST_TEXT, search_keys
 from surecount.answers.view.openapi import document
 from surecount.answers.view.periods import Periods
+from surecount.answers.view.secret_files import secret
 from surecount.answers.view.undecided import UndecidedError
 from surecount.answers.view.windows import Windows
 from surecount.errors import DeniedError, SurecountError

@@ -10,8 +10,7 @@ import threading
 from collections.abc import Callable
 from contextlib import ExitStack, closing, suppress
 
-import psutil
-
+from surecount._util.free_memory import free_bytes
 from surecount.audit.tasks.work import Work
 from surecount.errors import SurecountError
 from surecount.model import loaded_code
@@ -49,16 +48,7 @@ class Pool:
 def processes() -> int:
     """How many may count at once: one for each core that this process may use, as far as there is memory."""
     cores = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
-    return max(1, min(cores, _free_bytes() // _MEMORY_BYTES))
-
-
-def _free_bytes() -> int:
-    """A container sees the memory of its host, but is killed at its own limit."""
-    free: int = psutil.virtual_memory().available
-    for name in ("memory.max", "memory/memory.limit_in_bytes"):
-        with suppress(OSError, ValueError), open(f"/sys/fs/cgroup/{name}", "rb") as file:  # noqa: PTH123
-            free = min(free, int(file.read()) // 2)  # other processes share it
-    return free
+    return max(1, min(cores, free_bytes() // _MEMORY_BYTES))
 
 
 class _Process:

@@ -175,7 +175,7 @@ def _write_conf(layout: Layout, environ: Mapping[str, str], settings: Mapping[st
 def _server_environment(layout: Layout, environ: Mapping[str, str], role: str) -> dict[str, str]:
     scratch = layout.scratch(role)
     client = flink.client_env(layout, find_java())
-    options = [*jvm.QUIET, *jvm.archive_options(role), *jvm.fatal_error_options(layout.lib)]
+    options = [*jvm.QUIET, *flink.aot_cache(find_java()).options(), *jvm.fatal_error_options(layout.lib)]
     return {
         **environ,
         **client,

@@ -13,8 +13,10 @@ import shlex
 import subprocess
 import sys
 from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from types import MappingProxyType
 from typing import Literal
 from urllib.parse import urlsplit
@@ -22,11 +24,14 @@ from urllib.parse import urlsplit
 import requests
 
 from surecount.cluster.flink.client import direct_to_workers
+from surecount.cluster.flink.client_jvm import class_path
 from surecount.cluster.flink.rest_session import LookSession
 from surecount.cluster.flink.rest_tls import RestTls
 from surecount.cluster.local import jvm, python_workers
+from surecount.cluster.local.aot_cache import AotCache
 from surecount.cluster.local.layout import FLINK_CONF, FLINK_JARS, FLINK_LIB, Layout, flink_home
 from surecount.cluster.local.ports import HOST, answers
+from surecount.cluster.local.prerequisites import check_path
 from surecount.cluster.local.processes import environment_without_stack
 from surecount.cluster.local.spec import JOBMANAGER, ProcessSpec
 from surecount.errors import SurecountError
@@ -131,11 +136,22 @@ def quickly_compiled() -> dict[str, str]:
 
 
 def frugal() -> dict[str, str]:
-    """The setting that lets heaps begin small, and grow with what they keep. Their limits stay.
+    """The settings for a small load in one JVM. The limits of its memory stay, so a backlog still fits."""
+    return {
+        # By default, garbage fills most of a heap before it is collected.
+        _JVM_OPTIONS: f"{_jvm_options()} {' '.join(jvm.FRUGAL)}",
+        # Flink fills all of this memory at its start. Without a network, a subtask needs less than 2 MB.
+        "taskmanager.memory.network.min": "24 mb",
+        "taskmanager.memory.network.max": "24 mb",
+        # Both ends of a heartbeat live and pause together.
+        "heartbeat.interval": "10 s",
+        "heartbeat.timeout": "10 min",
+    }
 
-    For a small load. By default, garbage fills most of a heap before it is collected.
-    """
-    return {_JVM_OPTIONS: f"{_jvm_options()} {' '.join(jvm.FRUGAL)}"}
+
+def aot_cache(java: Path) -> AotCache:
+    """The one cache of JobManagers, TaskManagers and clients, which so share its pages."""
+    return AotCache("flink", java, class_path(FLINK_LIB), _jvm_options().split())
 
 
 def _jvm_options() -> str:
@@ -171,6 +187,19 @@ def link_own_jars(layout: Layout) -> None:
         link_jars(layout.lib)
 
 
+def link_shared_jars() -> None:
+    """Make the folder of links that all stacks share, unless it exists or cannot be written."""
+    if FLINK_LIB.exists():
+        return
+    # Another command may have been quicker, or the user's home has a path that Flink cannot use.
+    with suppress(OSError, SurecountError):
+        check_path(FLINK_LIB, "")
+        FLINK_LIB.parent.mkdir(parents=True, exist_ok=True)
+        with TemporaryDirectory(prefix=".draft-", dir=FLINK_LIB.parent) as folder:
+            link_jars(Path(folder, "lib"))
+            Path(folder, "lib").rename(FLINK_LIB)
+
+
 def link_jars(lib: Path) -> None:
     """Fill a folder with links to all jars of Flink processes and clients."""
     lib.mkdir(parents=True, exist_ok=True)
@@ -202,7 +231,7 @@ def client_env(layout: Layout, java: Path) -> dict[str, str]:
         # The scripts and the client call `python` by name.
         "PATH": os.pathsep.join([str(python.parent), environ.get("PATH", os.defpath)]),
         "JVM_ARGS": shlex.join(
-            [*jvm.QUIET, jvm.QUICK_COMPILER, *opened, *jvm.archive_options(jvm.CLIENT), f"-Djava.io.tmpdir={scratch}"]
+            [*jvm.QUIET, jvm.QUICK_COMPILER, *opened, *aot_cache(java).options(), f"-Djava.io.tmpdir={scratch}"]
         ),
         "TMPDIR": str(scratch),
     }
@@ -225,10 +254,11 @@ def _flink_variables(layout: Layout) -> dict[str, str]:
 
 def derive_resources(java: Path, layout: Layout, kind: Literal["JM", "TM"]) -> Resources:
     """Ask Flink for the JVM and memory options that result from the configuration in ``layout.conf``."""
-    # The class path begins like a JobManager's, so the JobManager's class archive fits.
+    # The class path begins like a JobManager's, so the cache fits.
     classpath = f"{_classpath(layout)}:{flink_home()}/bin/bash-java-utils.jar"
     command = [
-        *(str(java), *jvm.QUIET, jvm.QUICK_COMPILER, *jvm.archive_options(JOBMANAGER), "-cp", classpath),
+        *(str(java), *jvm.QUIET, jvm.QUICK_COMPILER, *aot_cache(java).options(), *_jvm_options().split()),
+        *("-cp", classpath),
         "org.apache.flink.runtime.util.bash.BashJavaUtils",
         *(f"GET_{kind}_RESOURCE_PARAMS", "--configDir", str(layout.conf)),
     ]
@@ -269,6 +299,14 @@ def taskmanager(
     return replace(process, helper=python_workers.server_command())
 
 
+def one_jvm(java: Path, layout: Layout, resources: Resources) -> ProcessSpec:
+    """The process of a JobManager that is its own TaskManager, with the ``resources`` of a TaskManager."""
+    arguments = ["--configDir", str(layout.conf), *resources.dynamic]
+    options = _options(layout, _TASKMANAGER_OPTIONS)
+    process = _process(java, layout, JOBMANAGER, resources, "surecount.OneJvm", arguments, *options)
+    return replace(process, helper=python_workers.server_command())
+
+
 def _dynamic(settings: Mapping[str, str]) -> list[str]:
     return [part for key, value in settings.items() for part in ("-D", f"{key}={value}")]
 
@@ -287,7 +325,7 @@ def _process(
         *resources.jvm,
         "-XX:+IgnoreUnrecognizedVMOptions",
         *jvm.QUIET,
-        *jvm.archive_options(jvm.kind_of(name)),
+        *aot_cache(java).options(),
         *jvm.fatal_error_options(layout.lib),
         *options,
         *_options(layout, _JVM_OPTIONS),
@@ -305,9 +343,7 @@ def _process(
 
 
 def _classpath(layout: Layout) -> str:
-    # The order of constructFlinkClassPath in the wheel's config.sh: by name, flink-dist last.
-    jars = sorted(layout.lib.glob("*.jar"), key=lambda jar: (jar.name.startswith("flink-dist"), jar.name))
-    return ":".join(str(jar) for jar in jars)
+    return ":".join(map(str, class_path(layout.lib)))
 
 
 def registered_taskmanagers(url: str, timeout_s: float = 2.0) -> set[str] | None:
@@ -329,6 +365,8 @@ def registered_taskmanagers(url: str, timeout_s: float = 2.0) -> set[str] | None
 
 
 def _serves(path: str) -> bool:
+    if path.startswith("pekko://"):  # it is in the JobManager's own JVM
+        return True
     host, port = rpc_address(path)
     return answers(port, host)
 

@@ -16,6 +16,7 @@ from confluent_kafka import KafkaException
 
 from surecount.cluster.kafka import clients
 from surecount.cluster.local import jvm
+from surecount.cluster.local.aot_cache import AotCache
 from surecount.cluster.local.layout import BROKER_JARS, BROKER_LOGGING, Layout
 from surecount.cluster.local.ports import HOST, answers
 from surecount.cluster.local.spec import ProcessSpec, write_private
@@ -23,8 +24,6 @@ from surecount.errors import SurecountError
 
 # A value of 5 MB fits with room for its batch.
 MAX_MESSAGE_BYTES = 16 * 1024 * 1024
-
-_JARS = (f"{BROKER_JARS}/*",)
 
 
 @dataclass(frozen=True)
@@ -131,7 +130,7 @@ def format_storage(java: Path, layout: Layout, node: Node, cluster_id: str, secr
     if (home / "data").exists():
         shutil.rmtree(home / "data")
     command = [
-        *java_command(java, layout, node.name, heap="128m", jars=_JARS),
+        *java_command(java, layout, node.name, heap="128m"),
         "kafka.tools.StorageTool",
         "format",
         "--cluster-id",
@@ -156,25 +155,31 @@ def process(java: Path, layout: Layout, node: Node, *, brokers: int, console: bo
     heap = "1g" if brokers == 1 else "512m"
     level = "ALL" if console else "OFF"
     options = ["-XX:+UseG1GC", "-XX:+ExitOnOutOfMemoryError", f"-Dconsole.log.level={level}"]
-    argv = [*java_command(java, layout, node.name, heap, _JARS), *options, "kafka.Kafka"]
+    argv = [*java_command(java, layout, node.name, heap), *options, "kafka.Kafka"]
     return layout.process(node.name, [*argv, str(_config(layout, node))])
 
 
-def java_command(java: Path, layout: Layout, name: str, heap: str, jars: Sequence[object]) -> list[str]:
-    """The beginning of a command: a JVM for the process ``name``, with the logging of brokers."""
+def aot_cache(java: Path) -> AotCache:
+    """The cache of brokers."""
+    return AotCache("broker", java, sorted(BROKER_JARS.glob("*.jar")))
+
+
+def java_command(java: Path, layout: Layout, name: str, heap: str, jars: Sequence[Path] = ()) -> list[str]:
+    """The beginning of a command: a JVM for the process ``name``, with a broker's logging and, by default, jars."""
+    cache = aot_cache(java)
     return [
         str(java),
         f"-Xmx{heap}",
         *jvm.QUIET,
         jvm.QUICK_COMPILER,
-        *jvm.archive_options(jvm.kind_of(name)),
+        *(() if jars else cache.options()),
         f"-Djava.io.tmpdir={layout.scratch(name)}",
         f"-XX:ErrorFile={layout.logs}/{name}-crash.log",
         f"-Dlog.file={layout.log(name)}",
         f"-Dlog4j2.configurationFile=file:{BROKER_LOGGING}",
         "-Djava.awt.headless=true",
         "-cp",
-        ":".join(str(jar) for jar in jars),
+        ":".join(str(jar) for jar in jars or cache.jars),
     ]
 
 

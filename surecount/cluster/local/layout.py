@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import hashlib
 import importlib.util
+import os
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -23,9 +25,21 @@ NEEDED_JARS = ("flink-sql-connector-kafka", "surecount-flink", "zstd-jni")
 """Jars that every Flink process needs besides Flink's, named without versions."""
 FLINK_PLUGINS = _JARS / "plugins"
 """Flink's plugin for S3. A wheel lacks it, to stay below the size that package indexes take."""
-FLINK_LIB = _JARS / "lib"
-"""Links to all jars of Flink processes and clients, made by `make setup`."""
-ARCHIVES = _JARS / "archives"
+
+
+def _caches() -> Path:
+    """A checkout keeps them beside its jars. An installed package may be read-only, so it uses the user's cache."""
+    if not _BUNDLE.exists():
+        return _JARS / "caches"
+    installation = repr([str(PACKAGE), *sorted(jar.name for jar in FLINK_JARS.glob("*.jar"))])
+    home = Path(os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache"))  # noqa: PTH111  # never raises
+    return home / "surecount" / hashlib.sha256(installation.encode()).hexdigest()[:16]
+
+
+CACHES = _caches()
+"""What the first start makes for all later ones: Java's ahead-of-time caches, and :data:`FLINK_LIB`."""
+FLINK_LIB = CACHES / "lib"
+"""Links to all jars of Flink processes and clients. A cache fits only one class path, so all stacks share them."""
 DEFAULT_DIRECTORY = Path(".surecount")
 BROKER_LOGGING = Path(__file__).with_name("kafka-log4j2.properties")
 
@@ -82,7 +96,7 @@ class Layout:
 
     @property
     def lib(self) -> Path:
-        """Links to all jars of Flink processes and clients: the folder from `make setup`, or else the stack's own."""
+        """Links to all jars of Flink processes and clients: the shared folder, or else the stack's own."""
         return FLINK_LIB if FLINK_LIB.exists() else self.root / "lib"
 
     @property

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from surecount._util.wording import plural
 from surecount.cluster.flink.storage import Folder
-from surecount.cluster.local import flink, jvm, kafka, monitoring, ports, python_workers, secure, zookeeper
+from surecount.cluster.local import flink, kafka, monitoring, ports, python_workers, secure, zookeeper
 from surecount.cluster.local.layout import Layout
 from surecount.cluster.local.spec import ProcessSpec, StackSpec, save_stack
 from surecount.cluster.local.storage import Storage
@@ -20,6 +20,8 @@ from surecount.errors import SurecountError
 @dataclass(frozen=True)
 class Request:
     """The arguments of an ``up``. ``jobmanagers`` is 0 without Flink. Several of them need ZooKeeper.
+
+    If it ``is_one_jvm``, the JobManager is also the only TaskManager.
 
     ``monitoring_port`` is None without Prometheus. ``storage`` is None if the snapshots are in the stack's folder.
     """
@@ -33,9 +35,9 @@ class Request:
     flink_settings: Mapping[str, str]
     kafka_settings: Mapping[str, str]
     secure: bool = False
-    record_classes: bool = False
     monitoring_port: int | None = None
     storage: Storage | None = None
+    is_one_jvm: bool = False
 
 
 def prepare(java: Path, layout: Layout, request: Request) -> StackSpec:
@@ -43,6 +45,7 @@ def prepare(java: Path, layout: Layout, request: Request) -> StackSpec:
 
     Raises SurecountError for problems that the user can mend.
     """
+    flink.link_shared_jars()
     taken: set[int] = set()
     rest_ports = [
         ports.claim(request.flink_port and request.flink_port + i, "Flink's web UI and REST API", "--flink-port", taken)
@@ -90,8 +93,6 @@ def prepare(java: Path, layout: Layout, request: Request) -> StackSpec:
             running += _flink(java, layout, stack, request, reporters, taken, pool)
         for formatting in formats:
             formatting.result()
-    if request.record_classes:
-        running = [jvm.with_class_recording(process) for process in running]
     if stack.monitoring:
         running += monitoring.processes(layout, stack)
     stack = replace(stack, processes=tuple(running))
@@ -156,6 +157,9 @@ def _flink(
         _refuse_fixed(request.flink_settings, fixed)
     flink.write_conf(layout, {**storage.settings(), **request.flink_settings, **own}, reporter=bool(reporters))
     python_workers.write_command(layout)
+    if request.is_one_jvm:
+        process = flink.one_jvm(java, layout, flink.derive_resources(java, layout, "TM"))
+        return [replace(process, env=process.env | storage.variables())]
     jm_resources = pool.submit(flink.derive_resources, java, layout, "JM")
     tm_resources = pool.submit(flink.derive_resources, java, layout, "TM")
     processes = [

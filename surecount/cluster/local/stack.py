@@ -21,7 +21,7 @@ from types import MappingProxyType
 from surecount._util import clock, private
 from surecount._util.places import PROJECT
 from surecount._util.waiting import wait_until
-from surecount.cluster.local import processes, python_workers
+from surecount.cluster.local import cache_maker, processes, python_workers
 from surecount.cluster.local.flink import client_env
 from surecount.cluster.local.layout import DEFAULT_DIRECTORY as DEFAULT_DIRECTORY
 from surecount.cluster.local.layout import Layout
@@ -177,7 +177,6 @@ class Stack:
         secure: bool = False,
         monitoring: bool = False,
         monitoring_port: int = 9090,
-        record_classes: bool = False,
         flink_settings: Mapping[str, str] = MappingProxyType({}),
         kafka_settings: Mapping[str, str] = MappingProxyType({}),
         on_ready: Callable[[str, float], None] = lambda _name, _seconds: None,
@@ -187,14 +186,12 @@ class Stack:
         - ``kafka_port`` and ``flink_port`` are those of the first broker and JobManager; the others follow. 0 takes any
           free port.
         - Without ``flink`` there is Kafka only, and ``taskmanagers`` and ``slots`` are ignored.
-        - Without ``kafka`` there is Flink only. ``storage`` takes its snapshots, in place of the stack's folder.
+        - Without ``kafka`` there is Flink only, in one JVM. ``storage`` takes its snapshots, not the stack's folder.
         - ``ha`` starts two JobManagers, one of them a standby, and ZooKeeper. Jobs that run at :meth:`down` continue at
           the next ``up`` with ``ha``. An ``up`` without it forgets them.
         - ``secure`` makes clients use TLS, log in, and need ACLs (:mod:`surecount.cluster.local.secure`).
         - ``monitoring`` starts Prometheus and Alertmanager (:mod:`surecount.cluster.local.monitoring`).
           ``monitoring_port`` is that of Prometheus. Alertmanager gets the next one, or any free port for 0.
-        - ``record_classes`` lets processes record which classes they load
-          (:mod:`surecount.operate.lifecycle.class_archive`).
         - ``flink_settings`` override flink-conf/, except for addresses and folders. ``kafka_settings`` override the
           brokers' settings.
         - ``on_ready`` gets the name of each process, and the seconds since the call.
@@ -209,7 +206,7 @@ class Stack:
         jobmanagers = (2 if ha else 1) if flink else 0
         wanted = Request(
             brokers if kafka else 0, jobmanagers, taskmanagers, slots, kafka_port, flink_port, flink_settings,
-            kafka_settings, secure, record_classes, monitoring_port if monitoring else None, storage,
+            kafka_settings, secure, monitoring_port if monitoring else None, storage, is_one_jvm=not kafka,
         )  # fmt: skip
         java = check_prerequisites()
         if monitoring:
@@ -240,6 +237,7 @@ class Stack:
             except BaseException:  # Ctrl-C too: a failed up leaves nothing running
                 self._stop()
                 raise
+        cache_maker.start(java, has_kafka=kafka, has_flink=flink)
 
     def down(self, *, purge: bool = False) -> list[str]:
         """Stop the stack. Returns the names of the stopped processes, in order.
@@ -308,7 +306,7 @@ class Stack:
 
     def _remove_working_state(self) -> None:
         """Remove what killed TaskManagers have left. No start uses it, and it may be what fills the disk."""
-        pattern = self._layout.scratch("taskmanager-*")
+        pattern = self._layout.scratch("*manager*")
         for scratch in pattern.parent.glob(pattern.name):
             shutil.rmtree(scratch, ignore_errors=True)
 

@@ -24,6 +24,7 @@ from surecount.operate.keeper.schedule import Schedule
 LEASES = "surecount-serve"
 _LOOK_S = 1.0
 _STOP_S = 20.0
+_RESUME_S = 30.0
 _INTERRUPT_S = 2.0
 """An attempt can be killed anywhere, so it gets no time for a rollback."""
 
@@ -48,6 +49,7 @@ class Keeper:
         self._lease = Lease(storage.folder.folder(LEASES).folder(name))
         self._schedule = Schedule()
         self._has_tried_stop = False
+        self._resuming_until_s = 0.0
 
     @contextmanager
     def flink(self) -> Iterator[None]:
@@ -56,6 +58,7 @@ class Keeper:
         with self._lease.renewed():
             self._follow_the_folder()
             self._start_flink()
+            self._resuming_until_s = clock.monotonic() + _RESUME_S
             try:
                 job = default_job(self._name, 1, "aggregate")
                 if not Ledger(Folders.of(Flink(self._flink.url)).savepoints, job).known():
@@ -66,6 +69,11 @@ class Keeper:
                     self._stop_jobs()
                 finally:
                     self._flink.down()
+
+    @property
+    def is_resuming(self) -> bool:
+        """Whether the first attempt to run the jobs has not ended yet, and has not taken long either."""
+        return clock.monotonic() < self._resuming_until_s
 
     def keep(self, stopping: threading.Event) -> None:
         """Restart what ends, until ``stopping``. Raises SurecountError if Flink cannot start, or the lease is lost."""
@@ -96,6 +104,7 @@ class Keeper:
             return stopping.is_set() or self._lease.is_lost or self._flink.pids() != pids
 
         code = parts.run(self._commands.attempt, self._commands.environment, self._tell, has_to_stop, _INTERRUPT_S)
+        self._resuming_until_s = 0.0
         pause_s = self._schedule.attempted(clock.monotonic(), code, self._jobs() or ())
         if pause_s is not None and not has_to_stop():
             self._tell(f"{parts.outcome_of(code)}; it tries again in {pause_s:g} s")

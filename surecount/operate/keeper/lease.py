@@ -2,16 +2,21 @@
 
 The holder has created the file with the highest number, and rewrites it every few seconds. Another process creates the
 next file if it sees no change for a while. A holder that was only paused or cut off finds that file, and has to end.
+
+On one machine, nobody has to wait: the holder also locks a local folder, which the kernel frees when it dies.
 """
 
 from __future__ import annotations
 
+import fcntl
 import json
 import os
 import socket
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
+from pathlib import Path
+from urllib.parse import unquote, urlsplit
 from uuid import uuid4
 
 from surecount._util import clock
@@ -23,6 +28,7 @@ SILENCE_S = 12.0
 _LOOK_S = 0.5
 _RELEASED = b"{}"
 _SUFFIX = ".json"
+_BOOT_ID = Path("/proc/sys/kernel/random/boot_id")
 
 
 class Lease:
@@ -31,6 +37,7 @@ class Lease:
     def __init__(self, folder: Folder) -> None:
         self._folder = folder
         self._name = ""
+        self._lock = _LocalLock(folder)
         self.is_lost = False
 
     def take(self, on_wait: Callable[[str], object]) -> None:
@@ -41,12 +48,14 @@ class Lease:
             content = self._read(newest)
             if content != seen:
                 seen, seen_s = content, clock.monotonic()
-            if content == _RELEASED or clock.monotonic() > seen_s + SILENCE_S:
+            if content == _RELEASED or self._lock.proves_death(content) or clock.monotonic() > seen_s + SILENCE_S:
+                self._lock.take()
                 if self._create(_after(newest)):
                     return
             elif newest != told:
                 told = newest
                 on_wait(_holder(content))
+            self._lock.release()
             clock.sleep(_LOOK_S)
 
     def sign(self) -> bytes | None:
@@ -59,12 +68,15 @@ class Lease:
         if self._newest() > self._name:
             self.is_lost = True
         else:
-            self._folder.write(self._name, _sign())
+            self._folder.write(self._name, _sign(self._lock.name))
 
     def release(self) -> None:
         """Let the next process begin at once."""
-        if not self.is_lost:
-            self._folder.write(self._name, _RELEASED)
+        try:
+            if not self.is_lost:
+                self._folder.write(self._name, _RELEASED)
+        finally:
+            self._lock.release()
 
     @contextmanager
     def renewed(self) -> Iterator[None]:
@@ -88,7 +100,7 @@ class Lease:
 
     def _create(self, name: str) -> bool:
         # A slow process may create a file that a later holder has deleted.
-        if not self._folder.create(name, _sign()) or self._newest() != name:
+        if not self._folder.create(name, _sign(self._lock.name)) or self._newest() != name:
             return False
         self._name = name
         for other in self._names():
@@ -111,13 +123,47 @@ class Lease:
         return [name for name in self._folder.files() if name.removesuffix(_SUFFIX).isdecimal()]
 
 
+class _LocalLock:
+    """A lock on a local folder. While it is held, ``name`` tells this kernel and this folder from all others."""
+
+    def __init__(self, folder: Folder) -> None:
+        address = urlsplit(folder.uri)
+        self._path = Path(unquote(address.path)) if address.scheme == "file" else None
+        self._file: int | None = None
+        self.name: str | None = None
+
+    def take(self) -> None:
+        """Take it if that is possible at once."""
+        if self._path is None or self.name is not None:
+            return
+        try:
+            self._path.mkdir(parents=True, exist_ok=True)
+            self._file = os.open(self._path, os.O_RDONLY)
+            fcntl.flock(self._file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            status = os.fstat(self._file)
+            # On a network file system, a lock may hold only on this machine, or only through this mount.
+            self.name = f"{_BOOT_ID.read_text(encoding='ascii').strip()} {status.st_dev} {status.st_ino}"
+        except OSError:
+            self.release()
+
+    def proves_death(self, content: bytes) -> bool:
+        """Whether the holder that has written ``content`` had this very lock, which is free now."""
+        self.take()
+        return self.name is not None and json.dumps(self.name).encode() in content
+
+    def release(self) -> None:
+        if self._file is not None:
+            os.close(self._file)
+        self._file = self.name = None
+
+
 def _after(name: str) -> str:
     return f"{int(name.removesuffix(_SUFFIX) or 0) + 1:09}{_SUFFIX}"
 
 
-def _sign() -> bytes:
+def _sign(lock: str | None = None) -> bytes:
     """A content that differs at each call."""
-    return json.dumps({"host": socket.gethostname(), "pid": os.getpid(), "sign": uuid4().hex}).encode()
+    return json.dumps({"host": socket.gethostname(), "pid": os.getpid(), "lock": lock, "sign": uuid4().hex}).encode()
 
 
 def _holder(content: bytes) -> str:

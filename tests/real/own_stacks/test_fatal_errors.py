@@ -71,8 +71,8 @@ def test_the_one_process_counts_on_after_fatal_errors_and_a_jobmanager_that_hang
         served.wait_for("job: deployed")
         with project.traffic.flowing():
             served.wait_until_counting()
-            for name, fault in (("jobmanager", "bug"), (TASKMANAGER, "direct_memory")):
-                fail(stack.processes()[name], fault)
+            for fault in ("bug", "direct_memory"):
+                fail(stack.processes()["jobmanager"], fault)
                 served.wait_until_counting()
             os.kill(stack.processes()["jobmanager"], signal.SIGSTOP)
             served.wait_for("Flink stays out of service")

@@ -34,10 +34,7 @@ def test_totals_are_exact_after_kills_of_each_process_and_of_all(project):
             served.wait_until_counting()
             parts = [process for part in ("view", "audit", "monitor") for process in served.with_argument(part)]
             assert len(parts) == 3
-            processes.kill([*parts, *(worker.process for worker in stack.workers("taskmanager-1"))])
-            served.wait_until_counting()
-
-            processes.kill(served.with_argument("org.apache.flink.runtime.taskexecutor.TaskManagerRunner"))
+            processes.kill([*parts, *(worker.process for worker in stack.workers("jobmanager"))])
             served.wait_until_counting()
 
             processes.kill(one.process for one in processes.find(stack.directory) if one.name == "jobmanager")
@@ -104,7 +101,7 @@ def test_its_savepoint_moves_to_a_cluster_and_back(project, request):
         with project.traffic.flowing():
             served.wait_until_counting()
             served.terminate()
-            with running_stack(cluster, request, kafka=False):
+            with running_stack(cluster, request):
                 shutil.copytree(savepoints, cluster.savepoints_dir, dirs_exist_ok=True)
                 project.command("start", on_cluster)
 

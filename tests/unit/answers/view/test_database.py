@@ -8,7 +8,8 @@ from pathlib import Path
 import pytest
 
 from surecount.answers.view import database as database_module
-from surecount.answers.view.database import Database, RefusedDataError, TooLongError, UnavailableError, secret
+from surecount.answers.view.database import Database, RefusedDataError, TooLongError, UnavailableError
+from surecount.answers.view.secret_files import secret
 from surecount.errors import SurecountError
 from surecount.model import config
 from tests.support.postgres import PASSWORD, Postgres, needs_postgres

@@ -13,7 +13,7 @@ import psutil
 import pytest
 
 from surecount._util.waiting import wait_until
-from surecount.cluster.local import fork_server
+from surecount.cluster.local import fork_server, parts
 
 FILE = fork_server.__file__
 MARK = "json.tool"
@@ -82,3 +82,22 @@ def test_a_fork_ends_with_its_client_and_the_server_goes_on(server: Path) -> Non
     client.stdout.close()
     wait_until(lambda: not fork.is_running(), 10, "the fork's end")
     assert run(server, "-c", "print(1)").stdout == "1\n"
+
+
+PART = """
+import os, signal, subprocess, sys
+signal.signal(signal.SIGTERM, lambda *_: sys.exit(7))
+child = subprocess.Popen(["sleep", "600"], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+print(child.pid, "json.tool" in sys.modules, os.getcwd() in sys.path or "" in sys.path)
+signal.pause()
+"""
+
+
+def test_a_forked_part_gets_sigterm_and_leaves_no_child(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    lines: list[str] = []
+    with parts.forked_python([MARK], os.environ) as python:
+        code = parts.run([*python, "-c", PART], os.environ, lines.append, lambda: len(lines) > 1)
+    pid, is_fork, sees_its_folder = lines[1].split()
+    assert (code, is_fork, sees_its_folder) == (7, "True", "False")
+    wait_until(lambda: not psutil.pid_exists(int(pid)) or psutil.Process(int(pid)).status() == "zombie", 20, "its end")

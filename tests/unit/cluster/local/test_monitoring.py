@@ -84,7 +84,9 @@ def test_prometheus_reads_each_flink_process_at_its_own_port(prepared: tuple[Lay
 def test_without_monitoring_flink_opens_no_port_for_prometheus(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     layout, stack = prepare_without_java(tmp_path, monkeypatch, None, **{"metrics.reporter.jmx.port": "1"})
     text = (layout.conf / "config.yaml").read_text()
-    assert [line for line in text.splitlines() if line.startswith("metrics.")] == ["metrics.reporter.jmx.port: 1"]
+    assert [line for line in text.splitlines() if line.startswith("metrics.reporter")] == [
+        "metrics.reporter.jmx.port: 1"
+    ]
     assert not reporter_ports(stack)
     assert not stack.monitoring
     assert all(role_of(process.name) != "monitoring" for process in stack.processes)

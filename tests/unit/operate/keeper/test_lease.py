@@ -1,6 +1,8 @@
 """One process at a time holds the lease of a folder."""
 
 import os
+import subprocess
+import sys
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -75,3 +77,16 @@ def test_of_several_that_begin_at_once_one_gets_it(folder):
     with ThreadPoolExecutor(8) as pool:
         attempts = [pool.submit(Lease(folder).take, give_up) for _ in range(8)]
     assert sorted(type(attempt.exception()).__name__ for attempt in attempts) == ["NoneType", *["WaitsError"] * 7]
+
+
+def test_the_lease_of_a_process_that_has_died_on_this_machine_is_taken_at_once(folder, time):
+    program = "import os, sys; from surecount.operate.keeper.lease import *; Lease(Folder(sys.argv[1])).take(print)"
+    assert subprocess.call([sys.executable, "-c", f"{program}; os.kill(os.getpid(), 9)", folder.uri]) == -9
+    taken(folder)
+    assert time.now_s == 0
+
+
+def test_a_free_lock_says_nothing_about_a_holder_on_another_machine(folder, time):
+    folder.write("000000001.json", b'{"host": "other", "pid": 1, "lock": "another kernel 1 2", "sign": "a"}')
+    taken(folder)
+    assert time.now_s > SILENCE_S

@@ -2,6 +2,7 @@ package surecount;
 
 import java.lang.instrument.ClassFileTransformer;
 import java.lang.instrument.Instrumentation;
+import java.lang.instrument.UnmodifiableClassException;
 import java.security.ProtectionDomain;
 import org.apache.flink.core.security.FlinkSecurityManager;
 import org.apache.flink.shaded.asm9.org.objectweb.asm.ClassReader;
@@ -25,14 +26,16 @@ public final class FatalErrors {
     private FatalErrors() {}
 
     /** The JVM calls this before the main class, if {@code -javaagent} names this jar. */
-    public static void premain(String options, Instrumentation instrumentation) {
+    public static void premain(String options, Instrumentation instrumentation) throws UnmodifiableClassException {
         if (Runtime.version().feature() < WITHOUT_SECURITY_MANAGER) {
             return;
         }
-        // Load the class now. A transformer that stayed would make the JVM read each archived class from its jar.
+        // An ahead-of-time cache has loaded the class already, so it is transformed again. A transformer that stayed
+        // would make the JVM read each cached class from its jar.
         ClassFileTransformer transformer = new Transformer();
-        instrumentation.addTransformer(transformer);
-        FlinkSecurityManager.class.getName();
+        Class<?> exiting = FlinkSecurityManager.class;
+        instrumentation.addTransformer(transformer, true);
+        instrumentation.retransformClasses(exiting);
         instrumentation.removeTransformer(transformer);
     }
 

@@ -33,6 +33,7 @@ class FatalErrorsTest {
         Manifest manifest = new Manifest();
         manifest.getMainAttributes().put(Attributes.Name.MANIFEST_VERSION, "1.0");
         manifest.getMainAttributes().putValue("Premain-Class", FatalErrors.class.getName());
+        manifest.getMainAttributes().putValue("Can-Retransform-Classes", "true");
         Path agent = folder.resolve("agent.jar");
         new JarOutputStream(Files.newOutputStream(agent), manifest).close();
 
