@@ -118,19 +118,10 @@ def _print_json(answer: _Answer) -> None:
 
 
 def _print_csv(answer: _Answer, *, raw: bool) -> None:
-    """The list is sent to customers. So unless it is ``raw``, it has no field that the aggregate does not use."""
-    plain = ["pathway", "topic", "partition", "offset", "time", "event_id", "start", "account"]
-    keys, fields = answer["records"].names()
-    heads = [*plain, "detail", *(f"key.{name}" for name in keys), *(f"fields.{name}" for name in fields)]
+    from surecount.answers.explain.sheet import sheet_of  # slow to import, and needless for --help
 
-    def row(record: _Answer) -> list[Any]:
-        detail = record["detail"]
-        if record["account"] == "rejected" and not raw:  # the text after the reason may quote any field
-            detail = detail.partition(": ")[0]
-        cells = [*map(record.get, plain), detail, *map(record["key"].get, keys), *map(record["fields"].get, fields)]
-        return [*cells, _text(record["value"])] if raw else cells
-
-    print_csv([*heads, "value"] if raw else heads, map(row, answer["records"]))
+    heads, rows = sheet_of(answer, raw=raw)
+    print_csv(heads, ([*row[:-1], _text(row[-1])] for row in rows) if raw else rows)
 
 
 def _print_table(answer: _Answer) -> None:

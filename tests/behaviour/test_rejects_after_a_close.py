@@ -52,6 +52,17 @@ def test_a_replay_turns_an_event_that_was_too_old_into_an_adjustment(simulate, i
     assert owner.ask(*LATER)["totals"]["now"]["sum"] == {"amount": 8}
 
 
+@MODES
+def test_an_open_reject_is_a_doubt_only_for_the_keys_that_it_may_have(simulate, ids):
+    owner = after_january(simulate, ids)
+    owner.close()
+    owner.send("many", at="2025-01-31")
+    assert owner.ask(*LATER, "--key", "customer=ada", expect=1)["rejects"] == {"mistyped_field": 1}
+    assert owner.ask(*LATER, "--key", "customer=bob")["rejects"] == {}
+    owner.send(1, at="2025-01-31", customer=7)
+    assert owner.ask(*LATER, "--key", "customer=bob", expect=1)["rejects"] == {"mistyped_field": 1}
+
+
 def test_rejects_that_the_close_has_accepted_do_not_count_again(simulate):
     owner = after_january(simulate)
     owner.send("many", at="2025-01-31")

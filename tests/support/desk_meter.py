@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import random
+import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -98,22 +99,27 @@ class Desk:
         return [f"{len(tokens):,}", f"{sum(tokens):,}"]
 
 
-class _OneAtATime:
-    """An ASGI application that passes on one request at a time, since the simulation has only one thread."""
+class OneAtATime:
+    """An ASGI application that passes on one request at a time, since the simulation has only one thread.
+
+    A test holds ``turn`` while it uses the simulation itself.
+    """
 
     def __init__(self) -> None:
         self.app: Any = None
-        self._turn = asyncio.Lock()
+        self.turn = threading.Lock()
+        self._queue = asyncio.Lock()
 
     async def __call__(self, *request: Any) -> None:
-        async with self._turn:
-            await self.app(*request)
+        async with self._queue:
+            with self.turn:
+                await self.app(*request)
 
 
 @contextmanager
 def running_desk(folder: Path) -> Iterator[Desk]:
     """Start a browser before this: the simulation lets no program start."""
-    listener, gate = listen("127.0.0.1", 0), _OneAtATime()
+    listener, gate = listen("127.0.0.1", 0), OneAtATime()
     # The server's thread is a real one only if it starts first.
     with Server(gate, [listener], max_connections=64), simulated(folder, PIPELINE) as run:
         events = _live(run)

@@ -38,11 +38,18 @@ def check_enabled(pipeline: Pipeline) -> None:
 
 
 def explained(
-    pipeline: Pipeline, query: Query, written_keys: Sequence[str], history: ReadHistory, cause: str | None = None
+    pipeline: Pipeline,
+    query: Query,
+    written_keys: Sequence[str],
+    history: ReadHistory,
+    cause: str | None = None,
+    *,
+    streams: bool = False,
 ) -> dict[str, Any]:
     """One page of the answer of ``surecount explain --json``. ``written_keys`` are the texts of the question's key.
 
     With a ``cause``, which is ``late`` or the id of a void or recount, it lists only the records that this has changed.
+    If it ``streams``, the records are read later, and have their values.
     Raises BadQueryError, ForbiddenError and UnavailableError.
     """
     from surecount.answers.explain import TooSlowError, explain  # a view that is never asked needs none of the audit
@@ -57,7 +64,7 @@ def explained(
         answer: dict[str, Any] = explain(
             pipeline, query.aggregate.name, key=key, begin=ms_of(query.since), end=ms_of(query.until),
             history=history(), limit=query.limit, skipped=skipped, timeout_s=EXPLAIN_S,
-            is_listed=None if cause is None else partial(_is_changed_by, cause),
+            is_listed=None if cause is None else partial(_is_changed_by, cause), streams=streams,
         )  # fmt: skip
     except TooSlowError:
         hint = f"ask for a shorter time, or {_COMMAND}, which has no limit"
@@ -72,7 +79,7 @@ def explained(
             raise BadQueryError(error.message, error.hint) from None
         raise
     answer["next"] = str(skipped + query.limit) if answer["more"] else None
-    if not pipeline.view.raw_values:
+    if not (pipeline.view.raw_values or streams):
         for record in answer["records"]:
             del record["value"]
     return answer

@@ -1,10 +1,11 @@
-"""Find the values of key fields by a part of their text, in any letter case.
+"""Find the values of key fields by a part of their text, in any letter case, and with or without their punctuation.
 
 Python compares the texts: neither SQLite nor PostgreSQL's collation "C" knows the cases of letters beyond ASCII.
 """
 
 from __future__ import annotations
 
+import re
 import unicodedata
 from bisect import insort
 from collections.abc import Iterable, Iterator
@@ -31,6 +32,7 @@ _LEAST_SIMILARITY = 0.7
 _MOST_COMPARED = 50_000
 """Only so many values are checked for similarity, which takes far longer than the search for a part."""
 _ROWS_AT_ONCE = 5_000
+_PUNCTUATION = re.compile(r"[\W_ʼ]+")
 
 FieldValue = tuple[str, KeyValue]
 
@@ -55,20 +57,29 @@ def best_matches(values: Iterable[FieldValue], text: str) -> list[dict[str, Any]
     Similar values are only suggested if none contains the text.
     """
     wanted = _folded(text)
+    wanted_letters = _PUNCTUATION.sub("", wanted)
     matcher = SequenceMatcher(b=wanted)
     containing: list[_Found] = []
     similar: list[_Found] = []
     for number, (field, value) in enumerate(values):
         written = _text_of(value)
         folded = _folded(written)
-        if wanted in folded:
-            match = "equal" if folded == wanted else "begins" if folded.startswith(wanted) else "contains"
+        match = _match(wanted, folded)
+        if match is None and wanted_letters:  # a caller says "oneil" for "O'Neil"
+            match = _match(wanted_letters, _PUNCTUATION.sub("", folded))
+        if match is not None:
             # Of several spellings, the one that was asked for comes first.
             length = 0 if written == text else len(written)
             _keep_best(containing, _Found((MATCHES.index(match), length, written, field), field, value))
         elif not containing and number < _MOST_COMPARED and (similarity := _similarity(matcher, folded)):
             _keep_best(similar, _Found((MATCHES.index("similar"), -similarity, written, field), field, value))
     return [{"field": one.field, "value": one.value, "match": MATCHES[one.rank[0]]} for one in containing or similar]
+
+
+def _match(wanted: str, text: str) -> str | None:
+    if wanted not in text:
+        return None
+    return "equal" if text == wanted else "begins" if text.startswith(wanted) else "contains"
 
 
 def _keep_best(best: list[_Found], found: _Found) -> None:

@@ -110,12 +110,11 @@ def document(pipeline: Pipeline) -> dict[str, Any]:
         paths[f"/v1/{aggregate.name}/corrections"] = {
             "get": {**_operation(single, _answer(aggregate, single=True)), "parameters": _asked(aggregate, single=True)}
         }
-        download = _operation(f"All rows of {aggregate.name} as CSV, up to {MAX_CSV_ROWS:,}", _TEXT)
-        download["responses"]["200"]["content"] = {"text/csv": {"schema": _TEXT}}
-        parameters = [one for one in _asked(aggregate) if one["name"] not in ("limit", "after")]
-        paths[f"/v1/{aggregate.name}/csv"] = {"get": {**download, "parameters": parameters}}
+        paths[f"/v1/{aggregate.name}/csv"] = {"get": _download(f"All rows of {aggregate.name}", _asked(aggregate))}
         if pipeline.view.explain:
-            paths[f"/v1/{aggregate.name}/explain"] = {"get": _explain(aggregate)}
+            explain = _explain(aggregate)
+            paths[f"/v1/{aggregate.name}/explain"] = {"get": explain}
+            paths[f"/v1/{aggregate.name}/explain/csv"] = {"get": _download(explain["summary"], explain["parameters"])}
     periods = {"type": "object", "properties": {"periods": {"type": "array", "items": _LISTED_PERIOD}}}
     paths["/v1/periods.json"] = {"get": _operation("The closed periods, the oldest first", periods)}
     paths["/v1/keys.json"] = {"get": _search()}
@@ -142,6 +141,15 @@ def _operation(summary: str, schema: dict[str, Any]) -> dict[str, Any]:
             for status, (text, found) in answers.items()
         },
     }
+
+
+def _download(summary: str, asked: list[dict[str, Any]]) -> dict[str, Any]:
+    download = _operation(f"{summary} as CSV, up to {MAX_CSV_ROWS:,}", _TEXT)
+    download["responses"]["200"]["content"] = {"text/csv": {"schema": _TEXT}}
+    text = "begin the file with a byte order mark, and each row with its local date"
+    parameters = [one for one in asked if one["name"] not in ("limit", "after")]
+    parameters.append(_parameter("spreadsheet", text, {"type": "boolean", "default": False}))
+    return {**download, "parameters": parameters}
 
 
 def _search() -> dict[str, Any]:

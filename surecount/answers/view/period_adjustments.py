@@ -34,6 +34,7 @@ from surecount.cluster.kafka.partition import named
 from surecount.cluster.kafka.reader import NoAnswerError
 from surecount.cluster.kafka.refusals import NoBrokerError
 from surecount.errors import SurecountError
+from surecount.fates.rejects.event_keys import AskedKey
 from surecount.fates.rejects.since_close import RejectsSince
 from surecount.history.deletions.outputs import deleted_from
 from surecount.history.evidence import continuous
@@ -146,9 +147,10 @@ def _rejects(
     since: RejectsSince, close: Close, query: Query, span: Span, *, searches: bool
 ) -> tuple[Counter[str], list[ListDoubt]]:
     """The open rejects that came after a close, by reason, and all doubts about rejects."""
+    key = AskedKey([*query.key], partial(_is_asked_key, query)) if query.key else None
     try:
-        reasons = +since.open_ones(close, query.aggregate, span, searches=searches).reasons
-        doubts = [*period_doubts.of_open_rejects(close, span, reasons)]
+        reasons = +since.open_ones(close, query.aggregate, span, searches=searches, key=key).reasons
+        doubts = [*period_doubts.of_open_rejects(close, span, reasons, has_key=key is not None)]
     except (NoBrokerError, NoAnswerError):
         raise
     except SurecountError as error:  # the rows are right without them
@@ -207,6 +209,12 @@ class _Listing:
 
 def _has_key(query: Query, key: Mapping[str, Any]) -> bool:
     return has_key_of(query.aggregate, key) and (not query.key or query.key.items() <= key_of(key).items())
+
+
+def _is_asked_key(query: Query, values: Mapping[str, Any]) -> bool:
+    """Whether the asked fields have these values. Where a long text is cut depends on the number of all fields."""
+    whole = dict.fromkeys(field.name for field in query.aggregate.key) | dict(values)
+    return query.key.items() <= key_of(whole).items()
 
 
 def _place(after: str | None) -> Place | None:

@@ -121,7 +121,7 @@ def of_marks(close: Close, span: Span, marks: Marks) -> Iterator[ListDoubt]:
         yield ListDoubt(INEXACT, f"{note}; {_settle_by_totals(close)}")
 
 
-def of_open_rejects(close: Close, span: Span, reasons: Counter[str]) -> Iterator[ListDoubt]:
+def of_open_rejects(close: Close, span: Span, reasons: Counter[str], *, has_key: bool) -> Iterator[ListDoubt]:
     """The records that came after the close, and that are in no number."""
     if not (number := reasons.total()):
         return
@@ -130,9 +130,10 @@ def of_open_rejects(close: Close, span: Span, reasons: Counter[str]) -> Iterator
         replays.append("`surecount rejects replay PIPELINE`, once the rules accept them")
     if reasons[BEYOND_HORIZON]:
         replays.append(f"`surecount rejects replay PIPELINE --reason {BEYOND_HORIZON}`")
+    whose = "this key or an unreadable one" if has_key else "any key"
     yield ListDoubt(
         OPEN_REJECTS,
-        f"{plural(number, 'rejects')} of these windows, of any key, came after the close, and "
+        f"{plural(number, 'rejects')} of these windows, of {whose}, came after the close, and "
         f"{agreeing(number, 'are')} in no number: {_listed(reasons)}; to count them, run {' and '.join(replays)}, or "
         f"`{recount_command(span, close.zone)}`; to write them off, run `{_dismissal(close)}`",
     )

@@ -14,7 +14,7 @@ from surecount.answers.view.entries import AS_OF, COUNT, LATE, OPEN, PARTIAL
 from surecount.answers.view.measure_columns import marks_in
 from surecount.answers.view.queries import Query
 from surecount.answers.view.records import shown_key
-from surecount.answers.view.sheets import INCOMPLETE, cells_of
+from surecount.answers.view.sheets import INCOMPLETE, LOCAL_DATE, cells_of
 from surecount.answers.view.statements import Selection
 from surecount.answers.view.tables import Moment
 from surecount.history.outputs.measures import KINDS, MARKS, REMAINDER
@@ -91,8 +91,8 @@ class RowBatch:
             return self._fetched[member] if self._is_whole_numbers(member) else [*map(int, self._column(member))]
         if member == "key":
             return _shown_keys(self._column(column))
-        if member in ("local_start", "local_end"):
-            time = member.removeprefix("local_")
+        if member in (LOCAL_DATE, "local_start", "local_end"):
+            time = "end" if member == "local_end" else "start"
             return _by_distinct_values(lambda at: self._cell({time: at}, column), self._column(time))
         if member in (*MARKS, PARTIAL):
             return self._marks(column)

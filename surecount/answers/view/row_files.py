@@ -62,15 +62,24 @@ class _Waiting:
 class CsvFile(_Waiting):
     """Give :meth:`write` to ``ask`` as ``into``, then read :meth:`text`, then close it.
 
-    ``verbatim`` is as for :func:`csv_line`. ``escape`` is applied to each text before.
+    ``verbatim`` is as for :func:`csv_line`. ``escape`` is applied to each text before. For ``with_date``, see
+    :func:`columns_of`.
     """
 
-    def __init__(self, query: Query, *, verbatim: bool = False, escape: Callable[[str], str] | None = None) -> None:
+    def __init__(
+        self,
+        query: Query,
+        *,
+        verbatim: bool = False,
+        escape: Callable[[str], str] | None = None,
+        with_date: bool = False,
+    ) -> None:
         super().__init__()
         self._query = query
         self._verbatim = verbatim
         self._escape = escape
-        self._columns = [*columns_of(query).values()]
+        self._with_date = with_date
+        self._columns = [*columns_of(query, with_date=with_date).values()]
         self._marks: set[str] = set()
 
     def write(self, batches: Iterable[RowBatch]) -> None:
@@ -83,7 +92,8 @@ class CsvFile(_Waiting):
 
         If it ``lacks_windows``, and no row is incomplete, a last row without numbers stands for these windows.
         """
-        columns = columns_of(self._query, [dict.fromkeys([*self._marks, *[INCOMPLETE] * lacks_windows])])
+        marked = dict.fromkeys([*self._marks, *[INCOMPLETE] * lacks_windows])
+        columns = columns_of(self._query, [marked], with_date=self._with_date)
         yield csv_line(self._escaped([*columns]), verbatim=self._verbatim)
         marks = [*columns.values()][len(self._columns) :]
         for lines, marks_of_batch in self._kept():

@@ -10,7 +10,7 @@ import threading
 from codecs import BOM_UTF8
 from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping
 from contextlib import contextmanager
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from functools import partial
 from itertools import groupby
 from operator import attrgetter
@@ -42,6 +42,8 @@ _PERIODS_AT_ONCE = 8
 _FILES_AT_ONCE = 2
 """Further downloads wait without a thread, until the rows of these are on disk."""
 _OF_TOTALS = ("group_by", "order", "period", "adjustments", "open", "at_least", "measure")
+_OF_PAGES = ("limit", "after")
+_SPREADSHEET = "spreadsheet"
 
 PAGE = Path(__file__).parent / "page"
 _HEADERS = {
@@ -137,15 +139,17 @@ def application(answers: Answers, token_file: Path, about: About = dict, read_hi
         return _unless_known(request, shape, answers.as_of, lambda: answers.corrections(query))
 
     def download(request: Request) -> Response:
-        (period, adjustments), without = _period(request), ("limit", "after")
+        (period, adjustments), form = _period(request), {"for_spreadsheet": _flag(request, _SPREADSHEET)}
+        name, texts = request.path_params["aggregate"], _texts(request, _OF_PAGES, also=[_SPREADSHEET])
         if period is None:
-            query = _parse(answers, request, without=without)
-            return _csv(query, downloads.of_windows(answers.ask, query))
+            query = queries.parse(pipeline, name, former=answers.former, **texts)
+            return _csv(query, downloads.of_windows(answers.ask, query, **form))
         with of_periods.taken():
-            query = periods.parse(period, request.path_params["aggregate"], **_texts(request, without))
+            query = periods.parse(period, name, **texts)
             if adjustments:
-                return _csv(query, downloads.of_adjustments(partial(periods.adjustments, period), query))
-            return _csv(query, downloads.of_windows(lambda whole, into: periods.ask(period, whole, into=into), query))
+                return _csv(query, downloads.of_adjustments(partial(periods.adjustments, period), query, **form))
+            rows = downloads.of_windows(lambda whole, into: periods.ask(period, whole, into=into), query, **form)
+            return _csv(query, rows)
 
     making_files, guarded_download = asyncio.Semaphore(_FILES_AT_ONCE), guarded(download)
 
@@ -153,17 +157,29 @@ def application(answers: Answers, token_file: Path, about: About = dict, read_hi
         async with making_files:
             return await guarded_download(request)
 
-    def explain(request: Request) -> Response:
+    def of_records(request: Request, without: Collection[str] = (), also: Collection[str] = ()) -> queries.Query:
         check_enabled(pipeline)
         if not request.state.reads_records:
             raise ForbiddenError("this token reads totals, and no records", "use the token of view.token_file")
-        given, texts = request.query_params, _texts(request, _OF_TOTALS, 100, also=["cause"])
-        query = queries.parse(pipeline, request.path_params["aggregate"], former=answers.former, **texts)
+        texts = _texts(request, [*_OF_TOTALS, *without], 100, also=["cause", *also])
+        return queries.parse(pipeline, request.path_params["aggregate"], former=answers.former, **texts)
+
+    def explain(request: Request) -> Response:
+        query, given = of_records(request), request.query_params
         with explaining.taken():
             answer = explained(pipeline, query, given.getlist("key"), read_history, given.get("cause"))
         from surecount.answers.explain import to_json
 
         return Response(to_json(answer), 200, _HEADERS | {"Cache-Control": "no-store"}, "application/json")
+
+    def download_records(request: Request) -> Response:
+        query = replace(of_records(request, _OF_PAGES, [_SPREADSHEET]), limit=queries.MAX_CSV_ROWS)
+        given, for_spreadsheet = request.query_params, _flag(request, _SPREADSHEET)
+        with explaining.taken():
+            answer = explained(pipeline, query, given.getlist("key"), read_history, given.get("cause"), streams=True)
+            response = _csv(query, downloads.of_records(answer, query.zone_name, for_spreadsheet=for_spreadsheet))
+        response.headers["Cache-Control"] = "no-store"
+        return response
 
     def keys(request: Request) -> Response:
         _check_parameters(request, {"text"})
@@ -205,6 +221,7 @@ def application(answers: Answers, token_file: Path, about: About = dict, read_hi
         Route("/v1/{aggregate}/corrections", guarded(history)),
         Route("/v1/{aggregate}/csv", download_in_turn),
         Route("/v1/{aggregate}/explain", guarded(explain)),
+        Route("/v1/{aggregate}/explain/csv", guarded(download_records)),
         *(Route(path, file) for path in _FILES),
     ]
     return Starlette(routes=routes)
@@ -237,13 +254,14 @@ def _former(answers: Answers, aggregate: Aggregate) -> dict[str, Any]:
 
 
 def _csv(query: queries.Query, download: downloads.Download) -> Response:
-    answer = download.answer
     headers = {"Content-Disposition": f'attachment; filename="{query.aggregate.name}.csv"'}
     headers["Content-Length"] = str(download.size)
-    if answer.covers is not None:
-        bounds = {"Covers-From": answer.covers.since, "Covers-To": answer.covers.until}
+    if download.is_incomplete:
+        headers["Incomplete"] = "true"
+    if download.covers is not None:
+        bounds = {"Covers-From": download.covers.since, "Covers-To": download.covers.until}
         headers |= {name: at for name, at in bounds.items() if at is not None}
-    if notes := answer.notes:
+    if notes := download.notes:
         headers["Notes"] = " ".join(". ".join(notes).split()).encode("ascii", "backslashreplace").decode()
     return StreamingResponse(download.chunks(), headers=_HEADERS | headers, media_type="text/csv")
 

@@ -17,6 +17,7 @@ Row = Mapping[str, Any]
 Rows = Sequence[Row]
 
 INCOMPLETE = "incomplete"
+LOCAL_DATE = "local_date"
 
 _MARKS = (LOWER_BOUND, UNSETTLED, PARTIAL_MEASURES, PARTIAL, INCOMPLETE)
 _LOCAL_START = "local_start"
@@ -25,8 +26,11 @@ _DETAILS = {name: (kind.time_role,) if kind.time_role else kind.ratio for name, 
 """The columns that CSV has beside a measure."""
 
 
-def columns_of(query: Query, rows: Rows = (), *, with_details: bool = True) -> dict[str, str]:
-    """The columns of an answer by their heads, in order: times, keys, measures, and the marks that ``rows`` have."""
+def columns_of(query: Query, rows: Rows = (), *, with_details: bool = True, with_date: bool = False) -> dict[str, str]:
+    """The columns of an answer by their heads, in order: times, keys, measures, and the marks that ``rows`` have.
+
+    ``with_date`` puts the local date first. In UTC, a day of Berlin begins on the day before, which misleads people.
+    """
     known = queries.columns(query.aggregate)
     if query.is_grouped:
         grouped = {"start"} if query.span else set()
@@ -41,6 +45,8 @@ def columns_of(query: Query, rows: Rows = (), *, with_details: bool = True) -> d
             head = f"window.{head}"
         columns[head] = column
 
+    if with_date and "start" in known.values():
+        add(LOCAL_DATE)
     for head, column in sorted(known.items(), key=lambda item: not is_text(item[1])):
         columns[head] = column
         kind, _, field = column.partition(".")
@@ -62,7 +68,7 @@ def is_text(column: str, aggregate: Aggregate | None = None) -> bool:
     kind, _, name = column.partition(".")
     if kind in KINDS and KINDS[kind].time_role and aggregate is not None:
         return any(field.name == name and field.type in ("string", "bool", "any") for field in aggregate.measured)
-    return kind in ("start", "end", "key", _LOCAL_START, OPEN, AS_OF, *_MARKS)
+    return kind in ("start", "end", "key", LOCAL_DATE, _LOCAL_START, OPEN, AS_OF, *_MARKS)
 
 
 def table_of(query: Query, rows: Rows) -> tuple[list[str], list[str], list[list[Cell]]]:
@@ -92,6 +98,8 @@ def _reader(column: str, zone: str, no_marks: Cell) -> Callable[[Row], Cell]:
         return lambda row: " ".join(marked(row, member)) or no_marks
     if member == f"local_{AS_OF}":  # in whole seconds
         return lambda row: local_time(f"{row[AS_OF][:19]}Z", zone) if row.get(AS_OF) else no_marks
+    if member == LOCAL_DATE:
+        return lambda row: local_time(row["start"], zone)[:10]
     if member.startswith("local_"):
         return lambda row: local_time(row[member.removeprefix("local_")], zone)
     if member == AS_OF:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from itertools import compress
 
@@ -79,7 +79,7 @@ def outstanding(
     history: History | None = None,
     searches: bool = True,
     ranges: Ranges | None = None,
-    is_left_out: Callable[[Reject], bool] | None = None,
+    is_left_out: Callable[[Sequence[Reject]], Iterable[bool]] | None = None,
 ) -> Outstanding:
     """Count the rejects of the windows that start from ``begin`` to before ``end``. Raises SurecountError.
 
@@ -94,7 +94,7 @@ def outstanding(
         table.database.run("CREATE TABLE left_out (place BIGINT)")
         if is_left_out is not None:
             for rejects, rows in table.read("SELECT place FROM items"):
-                table.database.append("left_out", compress(rows, map(is_left_out, rejects)))
+                table.database.append("left_out", compress(rows, is_left_out(rejects)))
         return _counted(table)
 
 

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Sequence
 from contextlib import closing
-from functools import partial
 
 from surecount.cluster.kafka import topics
 from surecount.cluster.kafka.ranges import Ranges
+from surecount.fates.rejects.event_keys import AskedKey, EventKeys
 from surecount.fates.rejects.of_period import Outstanding, outstanding
 from surecount.fates.rejects.reading import Reject, committed_ranges
 from surecount.fates.rejects.settled import SettledRejects
@@ -38,12 +39,24 @@ class RejectsSince:
         self._kept = committed_ranges(pipeline) if kept is None else kept
         self._topic_ids = topics.ids_of(pipeline.kafka, [pipeline.topics.rejects])
 
-    def open_ones(self, close: Close, aggregate: Aggregate, span: Span, *, searches: bool) -> Outstanding:
-        """The open rejects of some windows of a period. For ``searches``, see :class:`.OpenItems`."""
+    def open_ones(
+        self, close: Close, aggregate: Aggregate, span: Span, *, searches: bool, key: AskedKey | None = None
+    ) -> Outstanding:
+        """The open rejects of some windows of a period, which may have a ``key``.
+
+        For ``searches``, see :class:`.OpenItems`.
+        """
         read = self._ends_in(close.rejects_cut)
         later = {at: (min(max(low, read.get(at, 0)), end), end) for at, (low, end) in self._kept.items()}
         if all(low == end for low, end in later.values()):
             return Outstanding()
+        keys = key and EventKeys(self._pipeline, aggregate.name, key)
+
+        def is_left_out(rejects: Sequence[Reject]) -> Iterator[bool]:
+            are_of_others = keys.are_of_others(rejects) if keys else [False] * len(rejects)
+            for reject, is_of_others in zip(rejects, are_of_others, strict=True):
+                yield is_of_others or (not read and _was_accepted(close, reject))
+
         return outstanding(
             self._pipeline,
             self._journal,
@@ -52,7 +65,7 @@ class RejectsSince:
             span.end,
             searches=searches,
             ranges=later,
-            is_left_out=None if read else partial(_was_accepted, close),
+            is_left_out=is_left_out if keys or not read else None,
         )
 
     def has_deleted(self, close: Close) -> bool:

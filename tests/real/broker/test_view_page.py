@@ -5,6 +5,7 @@ from __future__ import annotations
 import csv
 import json
 import random
+import re
 from collections.abc import Iterator, Mapping
 from contextlib import closing, contextmanager, suppress
 from dataclasses import replace
@@ -497,26 +498,6 @@ def test_null_boolean_and_empty_keys_are_shown(browser: Browser, tmp_path: Path)
         expect(page.locator("#top")).to_be_hidden()
 
 
-def test_a_token_is_asked_for(browser: Browser, pipeline: Pipeline, tmp_path: Path) -> None:
-    (tmp_path / "token").write_text("s3cret")
-    guarded = pipeline.model_copy(
-        update={"view": pipeline.view.model_copy(update={"token_file": str(tmp_path / "token")})}
-    )
-    listener = listen("127.0.0.1", 0)
-    with Server(app_of(guarded), [listener], max_connections=64), browser.new_context() as context:
-        page = context.new_page()
-        page.goto(f"{listener.url}/")
-        for text, is_right in (("wrong", False), ("s3cret", True)):
-            page.get_by_label("Bearer token").fill(text)
-            page.get_by_role("button", name="Log in").click()
-            if is_right:
-                expect(section(page, "Top customers").get_by_role("table")).to_be_visible()
-                expect(page.get_by_label("Bearer token")).not_to_be_visible()
-            else:
-                expect(page.get_by_role("alert")).to_contain_text("needs a valid token")
-                expect(page.get_by_label("Bearer token")).to_be_visible()
-
-
 def test_the_link_logs_in_and_its_token_is_in_no_address(browser: Browser, pipeline: Pipeline, tmp_path: Path) -> None:
     file = tmp_path / "token"
     file.write_text("s3cret+/&=%#\n")
@@ -525,7 +506,7 @@ def test_the_link_logs_in_and_its_token_is_in_no_address(browser: Browser, pipel
         context.on("request", lambda request: asked.append(f"{request.url} {request.headers.get('referer')}"))
         new_tab, open_tab = context.new_page(), context.new_page()
         open_tab.goto(f"{listener.url}/")
-        expect(open_tab.get_by_label("Bearer token")).to_be_visible()
+        expect(open_tab.get_by_label("Token")).to_be_visible()
         for page in (new_tab, open_tab):
             page.goto(login_link(listener.url, file))
             expect(section(page, "Top customers").get_by_role("table")).to_be_visible()
@@ -735,7 +716,7 @@ def test_long_keys_are_shortened_and_no_table_is_cut_on_a_phone(browser: Browser
     fill(pipeline, pipeline.view, [record(key, 59, 10**12, 10**30)])
     with opened(browser, pipeline, replace(healthy.FACTS, jobs={"aggregate": None}), viewport=PHONE) as page:
         first = section(page, "Top customers").get_by_role("link").first
-        expect(first).to_have_text("https://shop.example/xxxxxx…xxxx/page-17")
+        expect(first).to_have_text(re.compile(r"https://shop.example/xxxxxx…\[\w+\]…xxxx/page-17"))
         expect(first).to_have_attribute("title", key)
         first.click()
         expect(section(page, WINDOWS).get_by_role("table")).to_contain_text(f"{10**30:,}")

@@ -10,12 +10,12 @@ import pytest
 from playwright.sync_api import Browser, Page, expect
 
 from surecount.cluster.kafka.refusals import NoBrokerError
-from tests.support.browsed import cells, downloaded, section
-from tests.support.chromium import PHONE, SCREEN, cut_off, running_chromium
-from tests.support.desk_meter import BUSY_EVENTS, LATE, LOAD_TEST, Desk, running_desk
+from tests.support import browsed
+from tests.support.browsed import cells, downloaded, saved, section, split_words, tab
+from tests.support.chromium import PHONE, cut_off, running_chromium
+from tests.support.desk_meter import BUSY_EVENTS, CUSTOMERS, LATE, LOAD_TEST, Desk, running_desk
 from tests.support.filled_view import TOKEN
 from tests.support.installed import needs_chromium
-from tests.support.pipelines import KEPT_LOGS
 
 pytestmark = needs_chromium
 expect.set_options(timeout=60_000)
@@ -40,13 +40,8 @@ def desk(browser: Browser, tmp_path_factory: pytest.TempPathFactory) -> Iterator
 
 @pytest.fixture
 def page(browser: Browser) -> Iterator[Page]:
-    """A tab in which no script may fail."""
-    with browser.new_context(viewport=SCREEN) as context:
-        context.set_default_timeout(60_000)
-        page, errors = context.new_page(), list[str]()
-        page.on("pageerror", lambda error: errors.append(str(error)))
+    with tab(browser) as page:
         yield page
-    assert errors == []
 
 
 def visit(page: Page, desk: Desk, address: str = "") -> None:
@@ -61,10 +56,7 @@ def loaded(page: Page) -> None:
 
 def picture(page: Page, name: str) -> None:
     loaded(page)
-    page.evaluate("() => document.activeElement.blur()")
-    (folder := KEPT_LOGS / "view-page").mkdir(parents=True, exist_ok=True)
-    # Playwright would write the file in a thread, which the simulation does not run meanwhile.
-    (folder / f"{name}.png").write_bytes(page.screenshot(full_page=True))
+    browsed.picture(page, name)
 
 
 def test_a_customers_day_is_found_by_name_month_and_day_and_has_an_address(page: Page, desk: Desk) -> None:
@@ -112,7 +104,7 @@ def test_a_customers_day_is_found_by_name_month_and_day_and_has_an_address(page:
 
 def test_a_link_survives_the_login(page: Page, desk: Desk) -> None:
     page.goto(f"{desk.url}/{OF_THE_DAY}")
-    page.get_by_label("Bearer token").fill(TOKEN)
+    page.get_by_label("Token").fill(TOKEN)
     page.get_by_role("button", name="Log in").click()
     assert cells(page, "Days") == [[DAY, *desk.used(DAY, ACME), "list"]]
 
@@ -143,7 +135,7 @@ def test_the_search_suggests_and_a_miss_is_no_usage_of_nothing(page: Page, desk:
     assert [row[2] for row in cells(page, "Total")] == ["", "0"]
 
 
-def test_a_download_has_what_its_box_shows(page: Page, desk: Desk) -> None:
+def test_a_download_has_at_least_what_its_box_shows(page: Page, desk: Desk) -> None:
     def numbers(row: dict[str, str]) -> list[str]:
         return [f"{int(row[name]):,}" for name in ("count", "tokens")]
 
@@ -157,7 +149,8 @@ def test_a_download_has_what_its_box_shows(page: Page, desk: Desk) -> None:
     assert [[row["customer"], *numbers(row)] for row in of_box("Top customers")] == cells(page, "Top customers")
     visit(page, desk, OF_ACME)
     for name in ("Months", "Days", "By model"):
-        assert [numbers(row) for row in of_box(name)] == [row[1:3] for row in cells(page, name)]
+        assert [numbers(row) for row in of_box(name)][:31] == [row[1:3] for row in cells(page, name)]
+    assert [row["local_date"] for row in of_box("Days")][-1] == "2025-10-01"
     whole = downloaded(page.get_by_role("form", name="What to show").get_by_role("button"))
     assert {row["customer"] for row in whole} == {ACME}
     assert (whole[-1]["open"], numbers(whole[-1])) == ("true", desk.used("2026-01", ACME))
@@ -172,7 +165,34 @@ def test_a_download_has_what_its_box_shows(page: Page, desk: Desk) -> None:
     assert re.fullmatch(r"2026-01-05T.*-05:00", adjusted["local_at"])
 
 
-def test_records_are_paged(page: Page, desk: Desk) -> None:
+def test_the_forms_download_is_whole_and_says_its_time_and_what_it_lacks(page: Page, desk: Desk) -> None:
+    form = page.get_by_role("form", name="What to show")
+    visit(page, desk, "?aggregate=daily")
+    rows = downloaded(form.get_by_role("button"))
+    assert next(iter(rows[0].items())) == ("local_date", "2025-10-01")
+    october = [row for row in rows if row["local_date"].startswith("2025-10") and row["customer"] == "Müller GmbH"]
+    assert f"{sum(int(row['tokens']) for row in october):,}" == desk.used("2025-10", "Müller GmbH")[1]
+    expect(form).to_contain_text("are still open, and left out.")
+    name, _ = saved(section(page, "Top by customer and model").get_by_role("button"))
+    assert re.fullmatch(r"daily-totals-from_2025-11-\d\d\.csv", name)
+
+    visit(page, desk, "?aggregate=hourly&first=2025-12-01&last=2025-12-31&each=day")
+    assert saved(form.get_by_role("button"))[0] == "hourly-December_2025-incomplete.csv"
+    expect(form).to_contain_text("are deleted because of `keep`")
+
+
+def test_a_ranking_is_by_the_chosen_aggregates_key_and_names_no_time_before_the_meter(page: Page, desk: Desk) -> None:
+    visit(page, desk)
+    expect(section(page, "Top customers")).to_contain_text("Covers all time in the view")
+    visit(page, desk, "?first=2025-12-10&last=2025-12-19")
+    ranked = cells(page, "Top customers")
+    assert len(ranked) == len(CUSTOMERS)
+    assert [row[1:] for row in ranked] == [desk.used("2025-12-1", row[0]) for row in ranked]
+    rows = downloaded(page.get_by_role("form", name="What to show").get_by_role("button"))
+    assert (len(rows), "model" in rows[0]) == (10 * len(CUSTOMERS), False)
+
+
+def test_records_are_paged_and_downloaded(page: Page, desk: Desk) -> None:
     visit(page, desk, OF_THE_DAY)
     records = section(page, "Records")
     section(page, "Days").get_by_role("link", name="list").click()
@@ -180,11 +200,22 @@ def test_records_are_paged(page: Page, desk: Desk) -> None:
     expect(records).to_contain_text(f"Customer {ACME}. Covers {DAY} (America/New_York)")
     expect(records.get_by_role("status")).to_contain_text("They add up.")
     first = cells(page, "Records")
+    records.get_by_role("row").last.scroll_into_view_if_needed()
     records.get_by_role("link", name="Next page").click()
-    page.reload()
     expect(records).to_contain_text(f"Records 201 to {BUSY_EVENTS} of {BUSY_EVENTS}")
+    expect(records.get_by_role("row").nth(1)).to_be_in_viewport()
+    link = page.url
+    page.goto("about:blank")
+    page.goto(link)
+    loaded(page)
+    expect(records.get_by_role("heading")).to_be_focused()
+    expect(records.get_by_role("row").nth(1)).to_be_in_viewport()
     of_the_day = [one.id for one in desk.events if one.customer == ACME and one.time.isoformat().startswith(DAY)]
     assert [row[1] for row in (*first, *cells(page, "Records"))] == of_the_day
+    listed = downloaded(records.get_by_role("button", name="Download"))
+    assert [row["event_id"] for row in listed] == of_the_day
+    assert {row["local_date"] for row in listed} == {DAY}
+    assert f"{sum(int(row['fields.tokens']) for row in listed):,}" == desk.used(DAY, ACME)[1]
     records.get_by_role("link", name="Previous page").click()
     expect(records).to_contain_text("Records 1 to 200")
 
@@ -231,7 +262,7 @@ def test_each_box_names_its_time_and_the_periods_do_not_follow_the_chooser(page:
     visit(page, desk, "?each=month&first=2025-11-10&last=2025-12-31")
     page.get_by_text("As a table").click()
     assert [row[0] for row in cells(page, "Over time", 1)] == ["December 2025", "2025-11-10 to 2025-11-30"]
-    for name in ("Over time", "Top by customer and model"):
+    for name in ("Over time", "Top customers"):
         expect(section(page, name)).to_contain_text("Covers 2025-11-10 to 2025-12-31 (America/New_York). From the")
     for name in ("January 2026 so far", "Books", "Rejects"):
         expect(section(page, name)).to_contain_text("Covers ")
@@ -288,6 +319,16 @@ def test_nothing_is_cut_off_on_a_phone(page: Page, desk: Desk) -> None:
     for name, address in (("overview", "?period=2025-11"), ("day", OF_THE_DAY)):
         visit(page, desk, address)
         assert cut_off(page, "body *") == []
+        assert split_words(page) == []
         scrolls = "one => one.scrollHeight > one.clientHeight || one.scrollWidth > one.clientWidth"
         assert not page.locator("#periods").evaluate(scrolls)
         picture(page, f"phone-{name}")
+
+
+def test_no_word_breaks_in_a_narrow_window(page: Page, desk: Desk) -> None:
+    visit(page, desk, "?period=2025-11")
+    for width in (1_000, 800, 700, 600, 500):
+        page.set_viewport_size({"width": width, "height": 900})
+        # A table is fitted a frame after its place has changed.
+        page.evaluate("async () => { for (const _ of [1, 2, 3]) await new Promise(requestAnimationFrame) }")
+        assert split_words(page) == []

@@ -1,4 +1,5 @@
 // All that the user has chosen is in the page's address, so that a link, Back and reload work.
+import { leadTo } from "./place.js";
 
 const listeners = [];
 const parameters = () => new URLSearchParams(location.search);
@@ -34,7 +35,7 @@ export function go(changes, { focus = null, replaces = false } = {}) {
   const isSame = address === location.pathname + location.search;
   history[replaces || isSame ? "replaceState" : "pushState"](null, "", address);
   for (const listener of listeners) listener();
-  if (focus) document.getElementById(focus).focus();
+  leadTo(focus);
 }
 
 export function onMove(listener) {

@@ -1,5 +1,6 @@
 // The books, and the rejects with their samples.
 import { localTime, shownZone } from "./clock.js";
+import { withoutDatabase } from "./outages.js";
 import { element, find, show, visible } from "./show.js";
 
 // The record as it was sent, below where and when.
@@ -10,6 +11,11 @@ function sampleOf({ topic, partition, offset, when, detail, value }) {
 }
 
 export function showBooks(about) {
+  if (about.error) { // books that cannot be read are not empty
+    for (const id of ["books", "rejects"]) show(id, [], [], withoutDatabase(about.error));
+    find("open-rejects").textContent = "";
+    return;
+  }
   const books = about.books ?? [];
   const of = (topic, name) => books.find((row) => row.topic === topic && row.name === name)?.records ?? 0;
   const rejects = books.filter((row) => row.topic === "rejects").sort((a, b) => b.records - a.records);

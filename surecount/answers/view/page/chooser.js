@@ -2,7 +2,7 @@
 import { chosen, go } from "./address.js";
 import { keyParameter } from "./api.js";
 import { offer } from "./downloads.js";
-import { aggregate, choosable, chosenAggregate, days, isSpanOf, key, measure, problem, range, showable, span, withOpen, zone } from "./question.js";
+import { aggregate, choosable, chosenAggregate, chosenFields, days, isSpanOf, key, measure, problem, showable, span, withOpen, zone } from "./question.js";
 import { element, find } from "./show.js";
 
 let lastChanged = null;
@@ -28,10 +28,11 @@ export function showChooser(hasMoved) {
     if (!isBeingWritten && find(id).value !== value) find(id).value = value;
   }
   find("impossible").textContent = problem();
-  // Each key and bar of the time that is shown.
-  const groups = span() === "window" ? [] : [...one.key, span()].map((name) => ["group_by", name]);
-  const parameters = [...key().map(keyParameter), ...withOpen(one), ...groups, ...(key().length ? days() : range())];
-  offer("question", problem() ? null : { one, parameters, name: [one.name, key(), chosen("first"), chosen("last")] });
+  // Each key and bar of the chosen days, or of all time.
+  const areWindows = span() === "window" && one.key.length === chosenFields().length;
+  const groups = areWindows ? [] : [...chosenFields(), span()].map((name) => ["group_by", name]);
+  const parameters = [...key().map(keyParameter), ...withOpen(one), ...groups, ...days()];
+  offer("question", problem() ? null : { one, parameters, name: [one.name, key()] });
 }
 
 function choose({ id, value }) {

@@ -10,19 +10,19 @@ import { keyCells, linkTo, toKey } from "./links.js";
 import { COUNT, cellOf, marksIn, measuresOf, sumsOf } from "./measures.js";
 import { bestFor, choosable, chosenAggregate, countsTheSame, days, fieldsOf, fitsDays, key, keyHeads, measure, measureCells, measureHeads, sourceOf, state, withOpen, zone } from "./question.js";
 import { boundsOf, canExplain, recordsLink } from "./records.js";
-import { searchKeys, suggestions } from "./search.js";
+import { searchKeys, showItems, suggestions } from "./search.js";
 import { element, find, isPartial, show, visible } from "./show.js";
 
 const NEWEST = { month: 24, day: 31, hour: 50 };
 const MOST_DAYS = 400;
 const MOST_VALUES = 100;
 const NOTHING = "No records were counted in this time.";
-const paceName = paced(50);
+const paceName = paced(3);
 const fieldBoxes = new Map();
-let shownKey = null;
+let [shownKey, isKnown] = [null, false];
 
 const ofKey = (one) => [...key().map(keyParameter), ...withOpen(one)];
-const fileOf = (one, parameters, ...words) => ({ one, parameters, name: [key(), ...words, chosen("first"), chosen("last")] });
+const fileOf = (one, parameters, ...words) => ({ one, parameters, name: [key(), ...words] });
 const hasNoWindows = (one, covers) => coversNothing(covers) || gapsOf(one, covers).length > 0;
 const emptyText = (one, covers) => (hasNoWindows(one, covers) ? "The view has no window of this time: see below." : NOTHING);
 
@@ -73,8 +73,8 @@ async function readSpans(span, isWanted) {
   const recordCells = (row) => (canExplain(one) ? [recordsLink("list", one, key(), boundsOf(one, row, span, covers))] : []);
   show(id, [span, ...measureHeads(one), ...(canExplain(one) ? ["single records"] : [])],
     rows.map((row) => ({ cells: [timeCell(one, row, span, covers), ...measureCells(one, row), ...recordCells(row)] })), error ?? emptyText(one, covers));
-  note(id, ...(error ? [] : [coverage(one, covers), isCut && "Choose days to see older ones.", sourceOf(one), marksIn(rows, measuresOf(one))]));
-  offer(id, rows.length ? (isForDays ? fileOf(one, parameters, id) : { one, parameters, name: [key(), id] }) : null);
+  note(id, ...(error ? [] : [coverage(one, covers), isCut && "Choose days to see older ones. The download has all.", sourceOf(one), marksIn(rows, measuresOf(one))]));
+  offer(id, rows.length ? fileOf(one, parameters, id) : null);
   return answer;
 }
 
@@ -129,9 +129,10 @@ async function checkName(isWanted) {
   }
   const { keys = [] } = isFound ? {} : await searchKeys(String(value));
   if (!isWanted()) return null;
+  isKnown = isFound;
   const advice = keys.length ? "Did you mean:" : "Check its spelling and letter case. Without running totals, a new name appears when its first window has closed.";
   find("unknown").textContent = isFound ? "" : `The view knows no ${keyTitle([[field, value]])}, so it cannot say what was used. ${advice}`;
-  find("meant").replaceChildren(...suggestions(keys));
+  showItems("meant", suggestions(keys));
   find("main").classList.toggle("unknown-key", !isFound);
   return null;
 }
@@ -141,13 +142,13 @@ const followTotals = following("totals", 3, readTotals);
 const followMonths = following("months", 3, (isWanted) => readSpans("month", isWanted), withoutDays);
 const followDays = following("days", 3, (isWanted) => readSpans("day", isWanted));
 const followHours = following("hours", 3, (isWanted) => readSpans("hour", isWanted));
-["totals", "months", "days", "hours"].forEach((id) => equip(id));
+["totals", "months", "days", "hours"].forEach(equip);
 
 // `obstacle` is a sentence that stands in place of the numbers.
 export function showCustomer(obstacle) {
   const subject = JSON.stringify(key());
   if (subject !== shownKey) {
-    shownKey = subject;
+    [shownKey, isKnown] = [subject, false];
     find("main").classList.remove("unknown-key");
     showHeading();
   }
@@ -160,7 +161,7 @@ export function showCustomer(obstacle) {
   const hasHours = isOneDay && Boolean(bestFor({ span: "hour" }));
   sectionOf("hours").hidden = !hasHours;
   return [
-    paceName(subject, (isWanted) => checkName(() => isWanted() && subject === shownKey)),
+    isKnown || paceName(subject, (isWanted) => checkName(() => isWanted() && subject === shownKey)),
     followTotals(obstacle), followMonths(obstacle), followDays(obstacle), hasHours && followHours(obstacle),
     ...others.map((field) => boxOf(field).follow(obstacle)),
   ];

@@ -1,7 +1,7 @@
 // Cells that lead to another address of the page.
 import { addressWith, go } from "./address.js";
 import { key } from "./question.js";
-import { PARTIAL, element, isPartial, keyText, shortened } from "./show.js";
+import { PARTIAL, element, isPartial, keyText, nameClass, shortened } from "./show.js";
 
 // A link that can also be copied, or opened in another tab. `focus` is the id of the heading that it leads to.
 export function linkTo(textContent, changes, focus, title = "") {
@@ -26,7 +26,9 @@ export const toKey = (someKey) => ({ key: someKey, search: null, records: null, 
 export function valueLink(field, value, within = key()) {
   const text = valueText(value);
   const narrowed = [...within.filter(([other]) => other !== field), [field, value]];
-  return linkTo(shortened(text), toKey(narrowed), "key-title", shortened(text) === text ? "" : text);
+  const cell = linkTo(shortened(text), toKey(narrowed), "key-title", shortened(text) === text ? "" : text);
+  cell.node.className = nameClass(text);
+  return cell;
 }
 
 // The cells of some key fields of a row.

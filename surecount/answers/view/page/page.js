@@ -1,16 +1,18 @@
 // The page of `surecount view --listen`. It asks the same HTTP API as everybody, again and again.
 // It has two views: the overview, and one key, such as a customer. The address says which.
-import { onMove } from "./address.js";
-import { ask, takeToken } from "./api.js";
+import { chosen, onMove } from "./address.js";
+import { ask } from "./api.js";
 import { showBooks } from "./books.js";
 import { showChooser } from "./chooser.js";
 import { setZone } from "./clock.js";
 import { showCustomer } from "./customer.js";
-import { forgetFailures } from "./downloads.js";
+import { forgetDownloads } from "./downloads.js";
 import { complain, problemsOf, showHealth, showState } from "./health.js";
 import { keyTitle } from "./key_names.js";
+import { onLogin, showLoggedIn, showLogout, takeToken } from "./login.js";
 import { measuresOf } from "./measures.js";
 import { showPeriods } from "./periods.js";
+import { leadTo } from "./place.js";
 import { aggregate, chosenAggregate, key, problem, state, zone } from "./question.js";
 import { showRecords } from "./records.js";
 import { showSearch } from "./search.js";
@@ -30,6 +32,8 @@ function remember(answer) {
   state.aggregates = [...about.aggregates, ...former.map((one) => ({ ...one, isFormer: true }))];
   state.asOf = about.as_of ?? state.asOf;
   state.adjusted = JSON.stringify((about.books ?? []).filter((row) => row.adjusted || row.voided).map((row) => [row.adjusted, row.voided]));
+  const late = (about.books ?? []).filter((row) => row.topic !== "results").map((row) => row.records);
+  state.late = JSON.stringify([late, about.health?.open_rejects?.by_reason]);
   state.explains = about.explain;
   setZone(zone());
 }
@@ -55,14 +59,17 @@ async function refresh() {
   } catch (error) {
     showHealth({ error: error.message }, []);
     return complain(error.message);
+  } finally {
+    showLogout();
   }
   find("pipeline").textContent = about.pipeline;
-  find("main").hidden = false;
-  find("login").hidden = true;
+  showLoggedIn();
   showHealth(about.health ?? { error: "Start the view with --flink, or beside a local stack, to see this." }, problemsOf(about));
   showState(about);
   showBooks(about);
-  if (about.as_of) forgetFailures();
+  if (about.as_of) forgetDownloads();
+  // A link in a ticket opens at what it is about.
+  if (isFirst && (chosen("records") || chosen("period"))) leadTo(chosen("records") ? "records-title" : "period-title");
   return showAnswers(isFirst);
 }
 
@@ -76,20 +83,15 @@ async function follow() {
 
 onMove(() => {
   if (!about) return;
-  forgetFailures({ all: true });
+  forgetDownloads({ all: true });
   showAnswers(true);
 });
-find("login").addEventListener("submit", (event) => {
-  event.preventDefault();
-  sessionStorage.setItem("token", find("token").value);
-  refresh();
-});
+onLogin(refresh);
 // A hidden page asks nothing, so what it last knew about health may be old.
 document.addEventListener("visibilitychange", () => {
   if (document.hidden) return showHealth({ error: "The page was hidden." }, []);
   refresh();
 });
 matchMedia("(prefers-color-scheme: dark)").addEventListener("change", refresh);
-addEventListener("hashchange", () => takeToken() && refresh());
 takeToken();
 follow();

@@ -22,6 +22,7 @@ export function showPeriod() {
   find("period").parentElement.hidden = !period;
   if (subject !== shown) {
     [shown, turn] = [subject, turn + 1];
+    find("adjustments").scrollTop = 0;
     if (period) showProof(period);
     if (period) fill(period, { rows: [], error: LOADING });
   }
@@ -30,7 +31,7 @@ export function showPeriod() {
     const answer = await readPage(period.name, page);
     if (isWanted() && subject === shown) fill(period, answer);
     return answer;
-  });
+  }, state.late);
 }
 
 // A page begins where the one before it ends.

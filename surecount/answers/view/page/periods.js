@@ -1,6 +1,7 @@
 // Closed periods: what their statements say, and what has come since. The view reads both from Kafka.
 import { chosen, go } from "./address.js";
 import { askRows, paced } from "./api.js";
+import { showAge } from "./boxes.js";
 import { inZone } from "./clock.js";
 import { boundsName } from "./covered.js";
 import { save } from "./downloads.js";
@@ -12,7 +13,7 @@ import { LOADING, element, find, link, plural, show, signed, visible } from "./s
 import { askAdjustments, hasDoubts, known, numberHeads, numbers, ofPeriod, stated, statedAggregates, sumsIn } from "./statements.js";
 
 const NEWEST = 12;
-const [paceList, paceLater] = [paced(20), paced(50)];
+const [paceList, paceLater] = [paced(5), paced(20)];
 // What came since each period, by aggregate, period and key.
 const later = new Map();
 let outages = 0;
@@ -32,8 +33,10 @@ export function showPeriods() {
     Object.assign(known, { periods: answer.periods?.toReversed() ?? known.periods, isRead: true, error: answer.error });
     follow();
     return answer;
-  });
+  }).then(showAges);
 }
+
+const showAges = () => showAge("periods", ...(known.error ? [] : [paceList, paceLater]));
 
 function follow() {
   list();
@@ -54,7 +57,7 @@ function readLater() {
       if (answer.isPassing) failed = answer;
     }
     return failed;
-  });
+  }, state.late).then(showAges);
 }
 
 // The sums that have changed, or else the count.
@@ -87,7 +90,7 @@ function auditCell({ name, proven, accepted }) {
 function downloadCell(period) {
   const button = (kind) => link(kind, () => {
     const parameters = [...ofPeriod(period.name, kind === "adjustments"), ...(period.zone === "UTC" ? [] : [["zone", period.zone]])];
-    save({ one: { name: stated() }, parameters, name: [stated(), period.name, key(), kind] }, find("periods-failed"));
+    save({ path: `v1/${stated()}/csv`, parameters, name: [stated(), period.name, key(), kind] }, find("periods-saved"));
   }, [period.name, kind], `Download the ${kind} of ${visible(period.name)} as CSV`).node;
   return { node: element("span", {}, button("statement"), " · ", button("adjustments")), text: period.name };
 }

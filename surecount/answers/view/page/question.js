@@ -1,12 +1,13 @@
 // What the user has chosen, and what the view last said about itself.
 import { chosen, keyIn } from "./address.js";
+import { askRows } from "./api.js";
 import { DAY_MS, HOUR_MS, SPANS_MS, clockTime, dateAfter, isDate, spanStart } from "./clock.js";
 import { COUNT, cellOf, measuresOf, sumsOf } from "./measures.js";
 import { find, iso, visible } from "./show.js";
 
 const POINTS = 60;
-// `adjusted` changes with voids and recounts.
-export const state = { aggregates: [], asOf: {}, adjusted: "", explains: false };
+// `adjusted` changes with voids and recounts, and `late` with each correction and reject.
+export const state = { aggregates: [], asOf: {}, adjusted: "", late: "", explains: false };
 
 // The fields and values whose numbers are shown, such as one customer. Empty on the overview.
 export const key = () => keyIn("key");
@@ -68,6 +69,9 @@ export function aggregate() {
   return other && fitsDays(other) ? other : own;
 }
 
+// The key fields of the chosen aggregate. Another one that answers for it may have more.
+export const chosenFields = () => chosenAggregate().key;
+
 // A note for a box whose numbers are from another aggregate than the chosen one.
 export function sourceOf(one) {
   if (one === chosenAggregate()) return "";
@@ -113,11 +117,14 @@ export function days() {
 }
 
 // Without a first day, the last spans. From the start of one, or else the first bar would show a part of it.
-export function range() {
-  const given = new Map(days());
-  const end = given.get("to") ?? aggregate().end ?? state.asOf.watermark;
+export async function range() {
+  const [one, given] = [aggregate(), new Map(days())];
+  const end = given.get("to") ?? one.end ?? state.asOf.watermark;
   if (given.has("from") || !end) return [...given];
   const at = Math.max(0, Date.parse(end) - POINTS * spanMs());
   // The view moves a bound to the next window. A millisecond earlier, it is never a midnight that could be refused.
-  return [["from", span() === "window" ? iso(at - (at % spanMs()) - 1) : spanStart(span(), at)], ...given];
+  const from = span() === "window" ? iso(at - (at % spanMs()) - 1) : spanStart(span(), at);
+  // 60 months ago, there may have been no meter. A bound that leaves nothing out would only name a time without events.
+  const earlier = await askRows(`v1/${one.name}`, [["zone", given.get("zone")], ["to", from], ["group_by", "window"], ["limit", 1]]);
+  return earlier.rows.length || earlier.error ? [["from", from], ...given] : [...given];
 }

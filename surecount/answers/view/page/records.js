@@ -3,11 +3,12 @@ import { chosen, keyIn } from "./address.js";
 import { askRows, keyParameter } from "./api.js";
 import { HOUR_MS, localTime, shownZone } from "./clock.js";
 import { boundsName, daysOf, rowName } from "./covered.js";
+import { offer } from "./downloads.js";
 import { keyTitle, keysName } from "./key_names.js";
 import { linkTo } from "./links.js";
 import { pageIn, showPages } from "./pages.js";
 import { state, zone } from "./question.js";
-import { element, find, iso, keyText, number, sentence, shortened, show, visible } from "./show.js";
+import { element, find, iso, keyText, nameClass, number, sentence, shortened, show, visible } from "./show.js";
 
 const VERDICTS = { adds_up: ["ok", "They add up."], open: ["warn", "Still open."], deleted: ["warn", "Incomplete."], differs: ["fail", "They do not add up."] };
 const COUNTED = ["result", "correction", "counted"];
@@ -73,7 +74,9 @@ export async function showRecords() {
   if (shown?.subject !== subject) {
     shown = { subject };
     describe(one);
+    find("records").scrollTop = 0; // a hidden list would keep its place
     find("records").hidden = true;
+    offer("records", null);
     find("records-pages").replaceChildren();
     say("", "", READING);
   }
@@ -87,7 +90,11 @@ export async function showRecords() {
   askRows(`v1/${one.name}/explain`, [...parameters, ...page]).then((answer) => {
     asked.isReading = false;
     if (answer.isPassing) asked.numbers = null; // so that they are asked for again
-    if (asked === shown) fill(answer, skipped);
+    if (asked !== shown) return;
+    fill(answer, skipped);
+    const name = [keyIn("records.key"), "records", chosen("records.cause"), covers.from && boundsName(covers)];
+    const whole = [...given(["from", "to", "cause"]), ...keyIn("records.key").map(keyParameter), ["zone", chosen("records.zone") || zone()]];
+    offer("records", answer.error ? null : { path: `v1/${one.name}/explain/csv`, parameters: whole, name });
   });
 }
 
@@ -101,6 +108,7 @@ function fill(answer, skipped) {
   say(...(VERDICTS[answer.verdict] ?? ["warn", answer.verdict]), why + compared, [
     accounts && `Accounts: ${accounts}.`,
     ...answer.notes.map(sentence),
+    `Read at ${localTime(iso(Date.now()))}.`,
   ]);
   list(answer);
   showPages("records", "Records", { skipped, shown: answer.records.length, more: answer.more });
@@ -112,7 +120,7 @@ function list({ records, key }) {
   const [hasIds, hasValues] = [records.some((record) => record.event_id != null), records.some((record) => "value" in record)];
   const short = (value) => {
     const text = value === undefined ? "" : keyText(value);
-    return { node: element("span", { textContent: shortened(text), title: shortened(text) === text ? "" : text }), text };
+    return { node: element("span", { className: nameClass(text), textContent: shortened(text), title: shortened(text) === text ? "" : text }), text };
   };
   const whole = ({ value }, origin) => {
     const text = visible(typeof value === "string" ? value : JSON.stringify(value));

@@ -7,7 +7,7 @@ import { shownZone } from "./clock.js";
 import { coverage, rowName, timeName } from "./covered.js";
 import { offer } from "./downloads.js";
 import { COUNT, cellOf, marksIn } from "./measures.js";
-import { aggregate, key, measure, question, range, sourceOf, span, spanMs, withOpen } from "./question.js";
+import { aggregate, days, key, measure, question, range, sourceOf, span, spanMs, withOpen } from "./question.js";
 import { boundsOf, canExplain, toRecords, windowCell } from "./records.js";
 import { PARTIAL, find, isPartial, number, show, signed } from "./show.js";
 
@@ -16,8 +16,8 @@ let drawn = null;
 
 async function read(isWanted) {
   const [one, each, shown] = [aggregate(), span(), measure()];
-  const parameters = [...key().map(keyParameter), ...withOpen(one), ["group_by", each], ...range()];
-  const answer = await askRows(`v1/${one.name}`, [...parameters, ["limit", MOST_POINTS]]);
+  const asked = [...key().map(keyParameter), ...withOpen(one), ["group_by", each]];
+  const answer = await askRows(`v1/${one.name}`, [...asked, ...await range(), ["limit", MOST_POINTS]]);
   if (!isWanted()) return null;
   const { rows, covers, next, error } = answer;
   const areWindows = each === "window";
@@ -45,7 +45,7 @@ async function read(isWanted) {
   const timeCell = (row) => (areWindows ? windowCell(one, key(), row) : nameOf(row));
   show("series", [`${each} (${shownZone()})`, `#${shown.text}`, "#records changed since the result"],
     rows.toReversed().map((row) => ({ cells: [timeCell(row), cellOf(row, shown), signed(row.late)] })), "No windows");
-  offer("series", rows.length ? { one, parameters, name: [one.name, key(), each, chosen("first"), chosen("last")] } : null);
+  offer("series", rows.length ? { one, parameters: [...asked, ...days()], name: [one.name, key(), each] } : null);
   return answer;
 }
 

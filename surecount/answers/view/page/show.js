@@ -1,23 +1,36 @@
 // Texts, numbers and tables of the page. Nothing that comes from records is ever markup.
 
-const KEY_LENGTH = 40;
+const KEY_LENGTH = 100;
 export const LOADING = "Loading …";
 export const PARTIAL = "Partial: the aggregate was added, changed or removed during a window, which may lack records.";
 
 export const find = (id) => document.getElementById(id);
 
+const escaped = (character) => `\\u{${character.codePointAt(0).toString(16)}}`;
+
 // Control characters and those that change the writing direction are shown, not interpreted.
-export const visible = (text) => String(text).replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, (c) => `\\u{${c.codePointAt(0).toString(16)}}`);
+export const visible = (text) => String(text).replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, escaped);
 
-// Quotes tell the text "null" from null.
-export const keyText = (value) => (value === "null" ? '"null"' : visible(value));
+// Two keys never look the same. Quotes tell a text from null and from the empty text.
+export function keyText(value) {
+  if (value === "null" || value === "(empty)") return `"${value}"`;
+  const text = String(value);
+  // ü may be one character or two, and there are many kinds of blanks.
+  const shown = visible(text).replace(/(?! )[\p{Zs}␣]/gu, escaped).replace(/^ +| +$| {2,}/g, (blanks) => "␣".repeat(blanks.length));
+  const quoted = /^ | $/.test(text) ? `"${shown}"` : shown; // the underline of a link hides ␣
+  return text === text.normalize() ? quoted : quoted.replace(/\p{M}/gu, escaped);
+}
 
-// Long keys often differ at their ends only, so the middle is left out.
+// Very long keys lose their middle. A checksum stands for it, since they may differ only there.
 export function shortened(text) {
   const characters = [...text];
   if (characters.length <= KEY_LENGTH) return text;
-  return `${characters.slice(0, KEY_LENGTH - 13).join("")}…${characters.slice(-12).join("")}`;
+  const checksum = characters.reduce((sum, character) => (sum * 131 + character.codePointAt(0)) % 60466169, 0);
+  return `${characters.slice(0, 27).join("")}…[${checksum.toString(36)}]…${characters.slice(-12).join("")}`;
 }
+
+// The class of an element with a name. A name without blanks may be wider than the page.
+export const nameClass = (text) => (/\S{25}/.test(text) ? "long-name" : "");
 
 export const number = (value) => {
   const [whole, ...rest] = String(value ?? "").split(".");

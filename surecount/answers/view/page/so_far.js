@@ -33,13 +33,13 @@ async function read(isWanted) {
     total && `Covers the open window from ${localTime(total.start)}, as of ${localTime(total.as_of)} (${shownZone()}).`,
     keys.next && `The table has the ${KEYS} largest ${keysName(one)}.`,
     marksIn(keys.rows, measuresOf(one)));
-  offer("so-far", total ? { one, parameters, name: [one.name, timeName(one, total), "so far"] } : null);
+  offer("so-far", total ? { one, path: `v1/${one.name}/csv`, parameters, name: [one.name, timeName(one, total), "so far"] } : null);
   return windows.error ? windows : keys;
 }
 
 // It does not depend on the chosen days.
 const subject = () => JSON.stringify([chosenAggregate().name, measure(chosenAggregate()).id, zone()]);
-equip("so-far", "Download all as CSV");
+equip("so-far");
 const follow = following("so-far", 3, read, subject);
 
 export function showSoFar(obstacle) {

@@ -25,4 +25,10 @@ export const stated = () => statedAggregates().find((name) => name === chosen("s
 
 // The parameters of a period's rows of the chosen key.
 export const ofPeriod = (period, isAdjustments) => [["period", period], ["adjustments", isAdjustments], ...key().map(keyParameter)];
-export const askAdjustments = (period, ...more) => askRows(`v1/${stated()}`, [...ofPeriod(period, true), ...more]);
+
+// The page shows only the count and the sums of a period. So the marks of other measures must not put them in doubt.
+export function askAdjustments(period, ...more) {
+  const total = known.periods.find(({ name }) => name === period)?.totals[stated()];
+  const measures = total ? ["count", ...sumsIn([total]).map((name) => `sum.${name}`)] : [];
+  return askRows(`v1/${stated()}`, [...ofPeriod(period, true), ...measures.map((name) => ["measure", name]), ...more]);
+}

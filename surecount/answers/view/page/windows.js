@@ -45,11 +45,11 @@ async function read(isWanted) {
   const rows = [...windows.rows, ...empty].sort((a, b) => b.start.localeCompare(a.start)).flatMap(rowsOf);
   show("windows", [`window (${shownZone()})`, ...keyHeads(others), ...measureHeads(one)], rows, "No windows");
   note("windows", coverage(one, windows.covers), sourceOf(one),
-    windows.isCut && "Only the newest windows are shown: choose days to see others.",
+    windows.isCut && "Only the newest windows are shown: choose days to see others. The download has all.",
     corrections.next && `Only ${number(MOST_ROWS)} corrections are listed; the windows include all.`,
     marksIn(windows.rows, measuresOf(one)));
-  offer("windows", windows.rows.length ? { one, parameters: windows.parameters, name: [key(), one.name, chosen("first"), chosen("last")] } : null);
-  return null;
+  offer("windows", windows.rows.length ? { one, parameters: windows.parameters, name: [key(), one.name] } : null);
+  return windows;
 }
 
 equip("windows");

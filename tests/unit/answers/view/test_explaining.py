@@ -59,6 +59,18 @@ def test_the_token_opens_whole_records_only_if_the_file_says_so(
     assert len(asked) == 1
 
 
+def test_the_download_has_the_guards_of_the_list(asked: list[Any], tmp_path: Path) -> None:
+    (file := tmp_path / "totals").write_text("totals")
+    download = DAY.replace("?", "/csv?")
+    with served(shop({"totals_token_file": str(file)})) as url:
+        tokens = (None, "Bearer totals")
+        assert [get(url + download, headers={"Authorization": one}).status_code for one in tokens] == [401, 403]
+        assert get(f"{url}{download}&limit=5").status_code == 400
+    with served(shop({"explain": False})) as url:
+        assert get(url + download).status_code == 403
+    assert asked == []
+
+
 def test_it_can_be_turned_off(asked: list[Any]) -> None:
     pipeline = shop({"explain": False})
     with served(pipeline) as url:

@@ -42,6 +42,12 @@ def test_the_best_values_are_those_of_a_plain_sort() -> None:
         assert [one["value"] for one in best] == [rank[-1] for rank in ranked[:MOST_FOUND]], (text, values)
 
 
+def test_a_name_is_found_without_its_punctuation() -> None:
+    names = [("name", name) for name in ("O'Neil & Sons, Ltd.", "d’Arc", "acme-labs")]
+    for text, (_, name) in zip(("oneil sons", "d'arc", "Acme Labs"), names, strict=True):
+        assert [(one["value"], one["match"] != "similar") for one in best_matches(names, text)] == [(name, True)]
+
+
 def test_parts_of_names_are_found_in_any_case_and_are_no_patterns(view: dict[str, str]) -> None:
     pipeline, names = shop(view), ["Müller GmbH", "ΟΔΟΣ", "Straße", "100%", "a_b", "axb", "nul\0", "globex"]
     fill(pipeline, pipeline.view, [window(name, 0, 1, 1, shard=42) for name in names])
