@@ -11,6 +11,7 @@ from surecount.cluster.kafka import topics
 from surecount.cluster.kafka.ranges import Ranges
 from surecount.engine.fields.reasons import BEYOND_HORIZON, RECORD_TOO_LARGE
 from surecount.engine.recount.failures import PASSING
+from surecount.fates.rejects.columns import RejectColumns
 from surecount.fates.rejects.reading import Reject
 from surecount.history.journal.entries import Cut, Dismiss, OfRejects, positions
 from surecount.history.journal.log import Journal
@@ -25,9 +26,18 @@ E = TypeVar("E", bound=OfRejects)
 
 def digest_of(reject: Reject) -> str:
     """Name the rejected record by its origin, Kafka timestamp and value. Another generation's reject has the same."""
-    pathway, topic, partition, offset = reject.stated_origin
-    place = f"{pathway} {topic} {partition} {offset} {reject.header('timestamp')} "
-    return sha256(place.encode() + (reject.value or b"")).hexdigest()[:16]
+    origin = reject.stated_origin
+    return _digest(origin[:3], origin.offset, reject.header("timestamp"), reject.value)
+
+
+def digests_of(rejects: RejectColumns) -> list[str]:
+    """The same by columns."""
+    return [*map(_digest, rejects.sources, rejects.stated_offsets, rejects.texts("timestamp"), rejects.values)]
+
+
+def _digest(source: tuple[str, str, int], offset: int, timestamp: str, value: bytes | None) -> str:
+    pathway, topic, partition = source
+    return sha256(f"{pathway} {topic} {partition} {offset} {timestamp} ".encode() + (value or b"")).hexdigest()[:16]
 
 
 class EntryDraft:

@@ -16,12 +16,12 @@ from confluent_kafka import Message
 from surecount._util import clock
 from surecount.audit.records.rules import Envelope
 from surecount.engine.decoding import cloudevents
-from surecount.engine.decoding.decode import Columns
 from surecount.engine.dedup.id_log import Ids
 from surecount.engine.dedup.ids import of_fields, of_origins
 from surecount.engine.fields import arrow_columns, reasons
 from surecount.fates.records.batches import Batch
 from surecount.fates.records.engine_judge import EngineReader
+from surecount.fates.rejects.columns import RejectColumns
 from surecount.fates.rejects.reading import Reject
 from surecount.model.headers import PREFIX
 from surecount.model.spec import MAX_EVENT_TIME_MS, Aggregate, EventTime, Field, Spec
@@ -71,6 +71,13 @@ class EventIds:
                 ids[row] = found
         return ids
 
+    def of_columns(self, rejects: RejectColumns) -> list[bytes | None]:
+        """The same for many rejects, of a pipeline with id fields."""
+        if self._timed_ids is not None:
+            return self.of([*map(Reject.of, rejects.messages)])
+        batch = batch_of_columns(rejects, self._only_ids.spec)
+        return self._in_batch(self._only_ids, replace(batch, timestamps=[clock.now_ms()] * len(rejects)))
+
     def are_accepted(self, records: Sequence[Reject]) -> list[bool]:
         """Return for each replayed record whether ingest takes it as an event, and neither rejects nor filters it."""
         if not self._fields:
@@ -105,8 +112,11 @@ class EventIds:
         return _plain_columns(messages, self._fields)
 
     def _decoded(self, decoder: EngineReader, records: Sequence[Reject], kafka_ms: Sequence[int]) -> list[bytes | None]:
-        ids: list[bytes | None] = [None] * len(records)
-        for first, columns in decoded(decoder, records, kafka_ms):
+        return self._in_batch(decoder, batch_of_rejects(records, kafka_ms, decoder.spec))
+
+    def _in_batch(self, decoder: EngineReader, batch: Batch) -> list[bytes | None]:
+        ids: list[bytes | None] = [None] * len(batch.values)
+        for first, columns in decoder.decoded(batch.values, batch.timestamps, batch.envelopes)[0] if ids else ():
             found = of_fields([columns.fields[field.column] for field in self._fields])
             for row, event_id in zip(columns.rows.tolist(), _split(found), strict=True):
                 ids[first + row] = event_id
@@ -115,12 +125,6 @@ class EventIds:
 
 def _reader(spec: Spec) -> EngineReader:
     return EngineReader(spec, waits=False)
-
-
-def decoded(reader: EngineReader, records: Sequence[Reject], kafka_ms: Sequence[int]) -> list[tuple[int, Columns]]:
-    """Decode records. Returns columns, each with the index of the record that is their row 0."""
-    batch = batch_of_rejects(records, kafka_ms, reader.spec)
-    return reader.decoded(batch.values, batch.timestamps, batch.envelopes)[0] if records else []
 
 
 def of_texts(event_id: Sequence[str]) -> bytes:
@@ -179,3 +183,10 @@ def batch_of_rejects(records: Sequence[Reject], kafka_ms: Sequence[int], *specs:
         headers = {name: value for name, value in record.headers if not name.startswith(PREFIX)}
         envelopes.append(Envelope(record.key, headers, record.header("topic"), record.number("partition") or 0))
     return Batch([record.value for record in records], kafka_ms, envelopes)
+
+
+def batch_of_columns(rejects: RejectColumns, spec: Spec) -> Batch:
+    """The same for many rejects, with the Kafka timestamps that they state."""
+    if spec.reads_envelopes:
+        return batch_of_rejects([*map(Reject.of, rejects.messages)], rejects.kafka_ms, spec)
+    return Batch(rejects.values, rejects.kafka_ms)

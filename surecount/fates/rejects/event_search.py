@@ -58,7 +58,8 @@ CREATE VIEW roots AS SELECT place, arg_min(origin, (-depth, origin)) AS root FRO
 _BEFORE_REPLAYS = """
 INSERT INTO origins
 SELECT replays.place, rejects.origin, 1 FROM replays SEMI JOIN sought USING (place)
-JOIN rejects ON rejects.place = earlier AND rejects.content = replays.content
+JOIN contents ON contents.place = earlier AND contents.content = replays.content
+JOIN rejects ON rejects.place = earlier
 """
 _ORIGINS_AS_IDS = "UPDATE sought SET event_id = encode(root::TEXT) FROM roots WHERE roots.place = sought.place"
 _COPIES = """

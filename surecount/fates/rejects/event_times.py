@@ -4,15 +4,16 @@ from __future__ import annotations
 
 import re
 import sys
-from collections.abc import Sequence
 from dataclasses import replace
 from functools import cached_property
 from typing import NamedTuple
 
 from surecount.engine.fields import failures, reasons
 from surecount.errors import SurecountError
+from surecount.fates.records.batches import Batch
 from surecount.fates.records.engine_judge import EngineReader
-from surecount.fates.rejects.event_ids import decoded, stated_ms
+from surecount.fates.rejects.columns import RejectColumns
+from surecount.fates.rejects.event_ids import batch_of_columns, stated_ms
 from surecount.fates.rejects.reading import Reject
 from surecount.model.config import Pipeline
 from surecount.model.spec import MAX_EVENT_TIME_MS, Aggregate
@@ -22,11 +23,11 @@ _NOT_DECODED = (reasons.BEYOND_HORIZON, reasons.OUT_OF_MEMORY)
 """The first states its time. A record that has exhausted a worker would exhaust this process, too."""
 
 
-class RejectTime(NamedTuple):
-    """The ``times`` of a reject's events, in ms. Unreadable ones, and those far ahead, are not ``believable``."""
+class RejectTimes(NamedTuple):
+    """The ``times`` of each reject's events, in ms. Unreadable ones, and those far ahead, are not ``believable``."""
 
-    times: list[int]
-    believable: bool = True
+    times: list[list[int]]
+    believable: list[bool]
 
 
 class EventTimes:
@@ -35,29 +36,36 @@ class EventTimes:
     def __init__(self, pipeline: Pipeline) -> None:
         self._spec = pipeline.spec()
 
-    def judged(self, rejects: Sequence[Reject]) -> list[RejectTime]:
+    def of(self, rejects: RejectColumns) -> RejectTimes:
         """Return the times of each reject, and whether they can be believed."""
-        times: list[list[int]] = [[] for _ in rejects]
-        rows = [row for row, reject in enumerate(rejects) if reject.reason not in _NOT_DECODED and not reject.recount]
+        kinds = zip(rejects.texts("reason"), rejects.recounts, strict=True)
+        rows = [row for row, (reason, recount) in enumerate(kinds) if reason not in _NOT_DECODED and not recount]
+        times: list[list[int]] = [[] for _ in range(len(rejects))]
+        for row, read in zip(rows, self.read(batch_of_columns(rejects.only(rows), self._spec)), strict=True):
+            times[row] = read
+        believable, ahead_ms = [], self._spec.max_ahead_ms
+        columns = rejects.texts("reason"), rejects.kafka_ms, rejects.written_ms
+        for row, (read, reason, kafka_ms, written_ms) in enumerate(zip(times, *columns, strict=True)):
+            has_timestamp = reason != reasons.KAFKA_TIMESTAMP
+            if read:
+                believable.append(max(read) <= (kafka_ms if has_timestamp and kafka_ms >= 0 else written_ms) + ahead_ms)
+                continue
+            states_time = reason == reasons.BEYOND_HORIZON or rejects.recounts[row] is not None
+            believable.append(states_time or (has_timestamp and self._spec.event_time.path is None))
+            times[row] = [stated_time(rejects.reject(row)) if states_time else min(max(0, kafka_ms), MAX_EVENT_TIME_MS)]
+        return RejectTimes(times, believable)
+
+    def read(self, batch: Batch) -> list[list[int]]:
+        """Return the event times that each record has. A record with several events has several."""
+        times: list[list[int]] = [[] for _ in batch.values]
+        rows = [*range(len(times))]
         for decoder in self._decoders if rows else ():
-            records = [rejects[row] for row in rows]
-            for first, columns in decoded(decoder, records, [*map(stated_ms, records)]) if records else ():
+            left = batch.only(rows)
+            for first, columns in decoder.decoded(left.values, left.timestamps, left.envelopes)[0] if rows else ():
                 for row, time in zip(columns.rows.tolist(), columns.time_ms.tolist(), strict=True):
                     times[rows[first + row]].append(time)
             rows = [row for row in rows if not times[row]]
-        return [
-            RejectTime(own or [stated_time(reject)], self._is_believable(reject, own))
-            for reject, own in zip(rejects, times, strict=True)
-        ]
-
-    def _is_believable(self, reject: Reject, read: list[int]) -> bool:
-        spec, came_ms = self._spec, stated_ms(reject)
-        if reject.reason == reasons.KAFKA_TIMESTAMP or came_ms < 0:
-            came_ms = reject.written_ms
-        if read:
-            return max(read) <= came_ms + spec.max_ahead_ms
-        is_by_kafka = spec.event_time.path is None and reject.reason != reasons.KAFKA_TIMESTAMP
-        return is_by_kafka or reject.reason == reasons.BEYOND_HORIZON or reject.recount is not None
+        return times
 
     @cached_property
     def _decoders(self) -> list[EngineReader]:

@@ -147,6 +147,7 @@ def _settle_forgotten_replays(table: RejectTable, replays: PastReplays) -> None:
     ranges = {at: (min(end, max(low, firsts[at])), end) for at, (low, end) in kept.items() if at in firsts}
     for messages in read_messages(kafka, ranges, table.on_progress):
         if sum(table.add_replays(Reject.of(message)) for message in messages if message.headers()):
+            table.add_contents()
             database.run(states.BY_REPLAYS)
             if not database.has(f"{OPEN} AND place IN (FROM forgotten)"):
                 break

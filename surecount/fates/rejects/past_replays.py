@@ -15,6 +15,7 @@ from surecount.cluster.kafka.partition import TopicPartition
 from surecount.cluster.kafka.patterns import resolved
 from surecount.cluster.kafka.settings import Topic
 from surecount.errors import DeniedError
+from surecount.fates.rejects.columns import RejectColumns
 from surecount.fates.rejects.reading import Reject
 from surecount.fates.rejects.replay_evidence import Evidence
 from surecount.fates.rejects.replay_notes import ReplayNotes
@@ -24,7 +25,7 @@ from surecount.model.config import Pipeline
 from surecount.model.headers import REPLAYED_HEADER, RETURNED_HEADER, as_sent
 from surecount.model.spec import FOREVER
 
-_REPLAY_HEADERS = REPLAYED_HEADER, RETURNED_HEADER
+REPLAY_HEADERS = REPLAYED_HEADER, RETURNED_HEADER
 
 
 def content_of(record: Reject) -> bytes:
@@ -35,8 +36,8 @@ def content_of(record: Reject) -> bytes:
 
 def replayed_positions(record: Reject) -> list[str]:
     """The positions of the rejects of which a record says that it is their replay, through its own source topic."""
-    named = [header for header in record.headers if header[0].endswith(_REPLAY_HEADERS)]
-    return [(value or b"").decode(errors="replace") for name, value in named if as_sent(name) in _REPLAY_HEADERS]
+    named = [header for header in record.headers if header[0].endswith(REPLAY_HEADERS)]
+    return [(value or b"").decode(errors="replace") for name, value in named if as_sent(name) in REPLAY_HEADERS]
 
 
 _KILLED_REPLAY_S = 90.0
@@ -53,20 +54,26 @@ class PastReplays:
         self._may_ask = pipeline.deduplicates
         self._offsets: dict[str, dict[TopicPartition, int]] = {}
 
-    def has_sent(self, reject: Reject) -> bool:
-        """Whether the replay topic has it."""
-        if reject.recount is not None:
-            return False
+    def have_sent(self, rejects: RejectColumns) -> list[bool]:
+        """Whether the replay topic has each."""
         try:
-            return self._may_ask and self._sent.was_replayed(reject, self._pipeline.topics.replay)
+            if self._may_ask and self._sent.has_replayed:
+                topic = self._pipeline.topics.replay
+                each = map(Reject.of, rejects.messages)
+                return [reject.recount is None and self._sent.was_replayed(reject, topic) for reject in each]
         except DeniedError:
             self._may_ask = False
-            return False
+        return [False] * len(rejects)
 
-    def has_passed(self, reject: Reject) -> bool:
-        """Whether a replay has sent it, or has left it out for good."""
-        is_passed = self._notes.has_passed(reject) or reject.offset < (self._offset(reject) or 0)
-        return is_passed and self._can_be_sent(reject)
+    def have_passed(self, rejects: RejectColumns) -> list[bool]:
+        """Whether a replay has sent each, or has left it out for good."""
+        partition, reasons, ends = rejects.messages[0].partition() or 0, rejects.texts("reason"), {}
+        for reason in sorted({*reasons}):
+            ends[reason] = max(self._notes.end_of(reason, partition), self._offset(reason, partition) or 0)
+        return [
+            offset < ends[reason] and self._can_be_sent(rejects.reject(row))
+            for row, (offset, reason) in enumerate(zip(rejects.offsets, reasons, strict=True))
+        ]
 
     def forgotten_until_ms(self) -> int:
         """Kafka may have forgotten the offset of a replay of the rejects that were written by then."""
@@ -76,17 +83,17 @@ class PastReplays:
 
     def has_offset(self, reject: Reject) -> bool:
         """Whether Kafka knows how far replays have come with its reason and partition."""
-        return self._offset(reject) is not None
+        return self._offset(reject.reason, reject.partition) is not None
 
-    def _offset(self, reject: Reject) -> int | None:
-        if reject.reason not in self._offsets:
-            self._offsets[reject.reason] = {}
-            group = self._pipeline.group_id(f"replay.{reject.reason}")
+    def _offset(self, reason: str, partition: int) -> int | None:
+        if reason not in self._offsets:
+            self._offsets[reason] = {}
+            group = self._pipeline.group_id(f"replay.{reason}")
             with suppress(DeniedError):
-                self._offsets[reject.reason] = consumer_groups.committed_when_decided(
+                self._offsets[reason] = consumer_groups.committed_when_decided(
                     self._pipeline.kafka, group, self._partitions, _KILLED_REPLAY_S
                 )
-        return self._offsets[reject.reason].get((self._pipeline.topics.rejects, reject.partition))
+        return self._offsets[reason].get((self._pipeline.topics.rejects, partition))
 
     def _can_be_sent(self, reject: Reject) -> bool:
         """The offset of a reason also moves past the rejects that no replay can send, such as those without value."""

@@ -5,7 +5,6 @@ from __future__ import annotations
 import base64
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from functools import cached_property
 from operator import itemgetter
 from typing import Any
 
@@ -58,13 +57,11 @@ class Reject:
 
     def header(self, name: str) -> str:
         """Return the text of the header ``surecount.NAME``, or an empty text."""
-        value = self._by_name.get(PREFIX + name)
-        return value.decode("utf-8", "backslashreplace") if value else ""
-
-    @cached_property
-    def _by_name(self) -> dict[str, bytes | None]:
-        """Of several headers with one name, the first."""
-        return dict(reversed(self.headers))
+        wanted = PREFIX + name
+        for header, value in self.headers:
+            if header == wanted:
+                return (value or b"").decode("utf-8", "backslashreplace")
+        return ""
 
     def number(self, name: str) -> int | None:
         """Return the header ``surecount.NAME`` as an integer of 0 or more, or None."""
@@ -94,7 +91,7 @@ class Reject:
         where = f"{self.header('topic')}-{self.header('partition')}@{self.header('offset')}"
         return f"{pathway}/{where}" if pathway else where
 
-    @cached_property
+    @property
     def stated_origin(self) -> Origin:
         """The origin that its headers state."""
         pathway, topic = self.header("pathway") or MAIN_PATHWAY, self.header("topic")

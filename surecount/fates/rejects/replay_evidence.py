@@ -52,11 +52,8 @@ class Evidence:
         """Return whether a reject was sent to ``topic`` before; raise SurecountError if that cannot be found out."""
         if topic == self._pipeline.topics.replay:
             query = "SELECT 1 FROM replayed WHERE position = ? AND origin = ?"
-            ending = of_generation(self._pipeline.generation)
-            if (
-                self._has_replayed
-                and self._replayed.execute(query, (reject.position + ending, reject.origin)).fetchone()
-            ):
+            position = reject.position + of_generation(self._pipeline.generation)
+            if self._replayed.execute(query, (position, reject.origin)).fetchone():
                 return True
             if self._deleted_until_ms < reject.written_ms:
                 return False
@@ -81,7 +78,8 @@ class Evidence:
         return self._now_ms - self._kept_ms
 
     @cached_property
-    def _has_replayed(self) -> bool:
+    def has_replayed(self) -> bool:
+        """Whether the replay topic has any reject."""
         return self._replayed.execute("SELECT 1 FROM replayed").fetchone() is not None
 
     @cached_property

@@ -31,7 +31,11 @@ class ReplayNotes:
 
     def has_passed(self, reject: Reject) -> bool:
         """Whether a replay that has run to its end has sent a reject, or has left it out for good."""
-        return reject.offset < self._ends.get((reject.reason, reject.partition), 0)
+        return reject.offset < self.end_of(reject.reason, reject.partition)
+
+    def end_of(self, reason: str, partition: int) -> int:
+        """The first offset that no such replay has passed."""
+        return self._ends.get((reason, partition), 0)
 
     def next_entry(self, journal: Journal, counts: Mapping[str, int], ends: Ends) -> Replay:
         """The entry of a replay that has sent so many rejects of each reason."""

@@ -13,6 +13,7 @@ from statistics import median_high
 from confluent_kafka import Message
 
 from surecount.cluster.kafka.patterns import reads, resolved
+from surecount.fates.rejects.event_ids import batch_of_rejects, stated_ms
 from surecount.fates.rejects.event_times import EventTimes
 from surecount.fates.rejects.origins import as_rejected
 from surecount.history.log import first_records, newest_records
@@ -45,4 +46,6 @@ def before_first_ms(pipeline: Pipeline) -> int:
 def _times(pipeline: Pipeline, messages: Iterable[Message]) -> list[int]:
     pipeline = resolved(pipeline)
     records = [as_rejected(pipeline, message) for message in messages if message.topic() in pipeline.ingested_topics]
-    return [max(times) for times, is_believable in EventTimes(pipeline).judged(records) if is_believable]
+    spec, came_ms = pipeline.spec(), [*map(stated_ms, records)]
+    read = EventTimes(pipeline).read(batch_of_rejects(records, came_ms, spec))
+    return [max(own) for own, ms in zip(read, came_ms, strict=True) if own and max(own) <= ms + spec.max_ahead_ms]

@@ -31,7 +31,7 @@ TABLES = """
 -- Each reject. It is deduplicated if a replay would send it to the job that drops copies.
 CREATE TABLE rejects (
     place BIGINT, origin BIGINT, read_at BIGINT, written_ms BIGINT, kafka_ms BIGINT, reason TEXT, job TEXT,
-    pathway TEXT, recount BIGINT, is_deduplicated BOOL, has_value BOOL, content BLOB, replay_of TEXT
+    pathway TEXT, recount BIGINT, is_deduplicated BOOL, has_value BOOL, replay_of TEXT
 );
 -- The selected ones, and their windows. A replay has sent one, or has passed it: sent, or left out for good.
 CREATE TABLE selected (
@@ -40,6 +40,7 @@ CREATE TABLE selected (
 CREATE TABLE windows (place BIGINT, aggregate TEXT, start_ms BIGINT, end_ms BIGINT);
 -- A record with this content says that it is the replay of an earlier reject. It has a place if it is a reject, too.
 CREATE TABLE replays (place BIGINT, earlier BIGINT, content BLOB);
+CREATE TABLE contents (place BIGINT, content BLOB);
 
 -- The entries that dismiss or withhold rejects. A large one has no digests, and covers a range.
 CREATE TABLE covered_digests (entry INT, kind TEXT, digest TEXT);
@@ -127,7 +128,7 @@ BY_REPLAYS = f"""
 -- Any producer can set a replay's header, so a copy also has to have the content of its reject.
 UPDATE states SET state = '{State.REPLAYED}'
 WHERE state = '{State.OPEN}' AND place IN (
-    SELECT earlier FROM replays JOIN rejects ON rejects.place = earlier AND rejects.content = replays.content
+    SELECT earlier FROM replays JOIN contents ON contents.place = earlier AND contents.content = replays.content
 );
 """
 

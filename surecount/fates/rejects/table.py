@@ -13,6 +13,7 @@ from typing import Any, Self
 import numpy as np
 from confluent_kafka import Message
 
+from surecount._util.garbage import rare_garbage_collection
 from surecount.cluster.kafka import topics
 from surecount.cluster.kafka.partition import TopicPartition
 from surecount.cluster.kafka.patterns import resolved
@@ -25,17 +26,21 @@ from surecount.fates.records.judges import Judges
 from surecount.fates.records.judging import Judge
 from surecount.fates.records.topics import Topics
 from surecount.fates.rejects import states
-from surecount.fates.rejects.covered import digest_of
-from surecount.fates.rejects.event_ids import EventIds, of_texts, stated_ms
-from surecount.fates.rejects.event_times import EventTimes, RejectTime, stated_time
-from surecount.fates.rejects.past_replays import PastReplays, content_of, replayed_positions
-from surecount.fates.rejects.reading import STALLED_S, Reject, parts, read
+from surecount.fates.rejects.columns import RejectColumns
+from surecount.fates.rejects.covered import digests_of
+from surecount.fates.rejects.event_ids import EventIds, of_texts
+from surecount.fates.rejects.event_times import EventTimes, RejectTimes, stated_time
+from surecount.fates.rejects.past_replays import REPLAY_HEADERS, PastReplays, content_of, replayed_positions
+from surecount.fates.rejects.reading import STALLED_S, Reject, read_messages
 from surecount.fates.rejects.reset_clocks import RESET_CLOCK_MS
 from surecount.fates.table.database import Row
 from surecount.fates.table.filling import FateTable
+from surecount.fates.table.places import MAX_OFFSET
 from surecount.fates.table.queries import read_again
+from surecount.history.dropped import Int64s
 from surecount.history.journal.entries import Dismiss, Withhold, offsets
 from surecount.history.journal.log import Journal
+from surecount.history.kept import read_at
 from surecount.history.log import KafkaLog, OnProgress
 from surecount.history.scope import Scope
 from surecount.history.versions import History
@@ -135,17 +140,19 @@ class RejectTable:
             self.places.of_position((*at, 0))
         scope = Scope.of(selection.begin, selection.end, [pipeline])
         recent = {at[1]: first for at, (first, _) in scope.ranges(pipeline, KafkaLog(pipeline.kafka), ranges).items()}
-        for part in parts(read(pipeline.kafka, ranges, self.on_progress)):
-            places = self._add_rejects(part)
-            rows = [
-                row
-                for row, reject in enumerate(part)
-                # Only one with a time in the future is written long before that time.
-                if (reject.offset >= recent[reject.partition] or reject.reason == reasons.EVENT_TIME_AHEAD)
-                and (not selection.reasons or reject.reason in selection.reasons)
-            ]
-            if rows:
-                self._select([part[row] for row in rows], places[rows], selection, replays, with_ids=with_ids)
+        with rare_garbage_collection():
+            for part in map(RejectColumns, read_messages(pipeline.kafka, ranges, self.on_progress)):
+                places, first = self._add_rejects(part), recent[part.messages[0].partition() or 0]
+                rows = [
+                    row
+                    for row, (offset, reason) in enumerate(zip(part.offsets, part.texts("reason"), strict=True))
+                    # Only one with a time in the future is written long before that time.
+                    if (offset >= first or reason == reasons.EVENT_TIME_AHEAD)
+                    and (not selection.reasons or reason in selection.reasons)
+                ]
+                if rows:
+                    self._select(part.only(rows), places[rows], selection, replays, with_ids=with_ids)
+        self.add_contents()
         self._add_covers()
 
     def read(self, query: str) -> Iterator[tuple[list[Reject], list[Row]]]:
@@ -168,40 +175,56 @@ class RejectTable:
                     self.database.append("replays", [(place, earlier, content_of(record))])
         return bool(positions)
 
-    def _add_rejects(self, part: Sequence[Reject]) -> Any:
+    def add_contents(self) -> None:
+        """Read the rejects again that ``replays`` names, for their ``contents``."""
+        query = "SELECT place FROM rejects ANTI JOIN contents USING (place) INTERSECT SELECT earlier FROM replays"
+        for rejects, rows in self.read(query) if self.database.has("FROM replays") else ():
+            self.database.append("contents", ((*row, content_of(one)) for row, one in zip(rows, rejects, strict=True)))
+
+    def _add_rejects(self, part: RejectColumns) -> Int64s:
         """Returns their places."""
-        of_position, pipeline = self.places.of_position, self.pipeline
-        firsts = {number: of_position((self._topic, number, 0)) for number in {reject.partition for reject in part}}
-        places = [firsts[reject.partition] + reject.offset for reject in part]
-        jobs = [reject.header("job") for reject in part]
+        pipeline = self.pipeline
+        places = self.places.of_offsets((self._topic, part.messages[0].partition() or 0), part.offsets)
         deduplicating = pipeline.reading_job.name if pipeline.deduplicates else None
         self.database.insert(
             "rejects",
             len(part),
             place=places,
-            origin=[self.places.of_origin(reject.stated_origin) for reject in part],
-            read_at=[(position := reject.read_at) and of_position(position) for reject in part],
-            written_ms=[reject.written_ms for reject in part],
-            kafka_ms=[*map(stated_ms, part)],
-            reason=[reject.reason for reject in part],
-            job=jobs,
-            pathway=[reject.header("pathway") for reject in part],
-            recount=[reject.recount for reject in part],
-            is_deduplicated=[job == deduplicating for job in jobs],
-            has_value=[not reject.header("size") for reject in part],
-            content=[*map(content_of, part)],
-            replay_of=[reject.header("replayed") for reject in part],
+            origin=self.places.of_origins(part.sources, part.stated_offsets),
+            read_at=self._read_at(part.texts("read_at")),
+            written_ms=part.written_ms,
+            kafka_ms=part.kafka_ms,
+            reason=part.texts("reason"),
+            job=part.texts("job"),
+            pathway=part.texts("pathway"),
+            recount=part.recounts,
+            is_deduplicated=[job == deduplicating for job in part.texts("job")],
+            has_value=[not size for size in part.texts("size")],
+            replay_of=part.texts("replayed"),
         )
-        for reject, place in zip(part, places, strict=True):
-            self.add_replays(reject, place)
-        return np.array(places, np.int64)
+        names = {name for name in {*chain.from_iterable(part.headers)} if name.endswith(REPLAY_HEADERS)}
+        for row, headers in enumerate(part.headers) if names else ():
+            if not names.isdisjoint(headers):
+                self.add_replays(part.reject(row), int(places[row]))
+        return places
+
+    def _read_at(self, headers: Sequence[str]) -> list[int | None]:
+        """The places at which inline deduplication has read rejected records."""
+        split, firsts = [header.rpartition(":") for header in headers], {}
+        for partition in sorted({partition for partition, _, _ in split}):
+            if position := read_at(f"{partition}:0"):
+                firsts[partition] = self.places.of_position(position)
+        return [
+            firsts[partition] + min(int(offset), MAX_OFFSET) if partition in firsts and offset.isdecimal() else None
+            for partition, _, offset in split
+        ]
 
     def _select(
-        self, part: list[Reject], places: Any, selection: Selection, replays: PastReplays | None, *, with_ids: bool
+        self, part: RejectColumns, places: Int64s, selection: Selection, replays: PastReplays | None, *, with_ids: bool
     ) -> None:
         judged = self._times_of(part, selection)
-        owners = np.repeat(np.arange(len(part)), [len(time.times) for time in judged])
-        times = np.array([*chain.from_iterable(time.times for time in judged)], np.int64)
+        owners = np.repeat(np.arange(len(part)), [*map(len, judged.times)])
+        times = np.array([*chain.from_iterable(judged.times)], np.int64)
         windows, is_dated = [], np.zeros(len(part), bool)
         for aggregate in self.pipeline.spec().aggregates if selection.aggregates is None else selection.aggregates:
             starts = window_bounds.starts(aggregate.window, times)
@@ -209,47 +232,48 @@ class RejectTable:
             is_in = ((selection.begin <= at) & (at < selection.end)) | selection.is_of_any_time
             is_dated[owners[is_in]] = True
             windows.append((aggregate, starts, is_in))
-        is_undated = ~is_dated & self._may_be_usage(part, judged, selection)
+        is_undated = ~is_dated & (not is_dated.all() and self._may_be_usage(part, judged, selection))
         for aggregate, starts, is_in in windows:
             chosen = is_in | is_undated[owners]
             bounds = {"start_ms": starts[chosen], "end_ms": window_bounds.ends(aggregate.window, starts[chosen])}
             self.database.insert(
                 "windows", int(chosen.sum()), place=places[owners[chosen]], aggregate=aggregate.name, **bounds
             )
-        rows = np.flatnonzero(is_dated | is_undated)
-        rejects = [part[row] for row in rows.tolist()]
+        if not (rows := np.flatnonzero(is_dated | is_undated).tolist()):
+            return
+        rejects = part.only(rows)
         self.database.insert(
             "selected",
             len(rejects),
             place=places[rows],
-            digest=[*map(digest_of, rejects)],
-            times=[judged[row].times for row in rows.tolist()],
+            digest=digests_of(rejects),
+            times=[judged.times[row] for row in rows],
             is_undated=is_undated[rows],
-            event_id=self._ids_of(rejects, replays) if with_ids and self.decodes else None,
-            is_sent=[*map(replays.has_sent, rejects)] if replays else False,
-            is_passed=[*map(replays.has_passed, rejects)] if replays else False,
+            event_id=self._ids_of(rejects, is_replay=replays is None) if with_ids and self.decodes else None,
+            is_sent=replays.have_sent(rejects) if replays else False,
+            is_passed=replays.have_passed(rejects) if replays else False,
         )
 
-    def _ids_of(self, rejects: list[Reject], replays: PastReplays | None) -> list[bytes | None] | None:
-        if not (self.pipeline.source.id_fields and rejects):
+    def _ids_of(self, rejects: RejectColumns, *, is_replay: bool) -> list[bytes | None] | None:
+        if not self.pipeline.source.id_fields:
             return None
         # A record that has exhausted a worker would exhaust this process, too. Only a replay has to try.
-        is_read = [replays is None or reject.reason != reasons.OUT_OF_MEMORY for reject in rejects]
-        ids = iter(self.ids.of([reject for reject, wanted in zip(rejects, is_read, strict=True) if wanted]))
-        return [next(ids) if wanted else None for wanted in is_read]
+        rows = [row for row, why in enumerate(rejects.texts("reason")) if is_replay or why != reasons.OUT_OF_MEMORY]
+        ids = dict(zip(rows, self.ids.of_columns(rejects.only(rows)), strict=True))
+        return [*map(ids.get, range(len(rejects)))]
 
-    def _times_of(self, part: list[Reject], selection: Selection) -> list[RejectTime]:
+    def _times_of(self, part: RejectColumns, selection: Selection) -> RejectTimes:
         """A list of all rejects needs no function and no registry. A period must not lose a reject for lack of them."""
         if self.decodes:
             try:
-                return self._times.judged(part)
+                return self._times.of(part)
             except SurecountError as error:
                 if not selection.is_of_any_time:
                     raise
                 self.failure, self.decodes = error, False
-        return [RejectTime([stated_time(reject)]) for reject in part]
+        return RejectTimes([[stated_time(Reject.of(message))] for message in part.messages], [True] * len(part))
 
-    def _may_be_usage(self, part: list[Reject], judged: list[RejectTime], selection: Selection) -> Any:
+    def _may_be_usage(self, part: RejectColumns, judged: RejectTimes, selection: Selection) -> Any:
         """Whether each reject may be usage of the selected time, whatever it states."""
         names = {aggregate.name for aggregate in selection.aggregates or ()}
         for close in self.journal.periods.values():
@@ -257,9 +281,8 @@ class RejectTable:
                 return False  # or each piece of junk would stop the adjustments of all earlier periods
         return np.array(
             [
-                reject.written_ms > selection.begin
-                and (not is_believable or max(times) < selection.begin - RESET_CLOCK_MS)
-                for reject, (times, is_believable) in zip(part, judged, strict=True)
+                written_ms > selection.begin and (not is_believable or max(times) < selection.begin - RESET_CLOCK_MS)
+                for written_ms, times, is_believable in zip(part.written_ms, *judged, strict=True)
             ]
         )
 

@@ -10,7 +10,6 @@ import pytest
 from confluent_kafka import Message
 
 from surecount.errors import SurecountError
-from surecount.fates.rejects import reading
 from surecount.fates.rejects.event_ids import EventIds
 from surecount.fates.rejects.event_search import IN_CLEAN, IN_REPLAY
 from surecount.fates.rejects.reading import Reject
@@ -95,7 +94,6 @@ def test_what_cannot_be_checked_is_named(kafka):
 
 @full_suite_only
 def test_rejects_are_not_kept_in_memory(kafka, monkeypatch):
-    monkeypatch.setattr(reading, "_PART_BYTES", 200_000)
     large = [replace(reject(), value=event(str(n), text="x" * 20_000)) for n in range(150)]
     search(kafka, pipeline(), rejects(event("a")))  # imports what Arrow needs
     monkeypatch.setattr("surecount.fates.rejects.event_search._MARKS", 1_024)

@@ -1,0 +1,90 @@
+"""The headers of many rejects by columns. Asking each reject for each header would take longer than to decode it."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import cached_property
+from itertools import repeat
+
+from confluent_kafka import Message
+
+from surecount.fates.records.topics import Source
+from surecount.fates.rejects.reading import Reject
+from surecount.model.headers import PREFIX
+from surecount.model.spec import MAIN_PATHWAY
+
+_MOST_DIGITS = 18
+
+
+class RejectColumns:
+    """Some records of one partition of the rejects topic. A column has what :class:`Reject` says of each."""
+
+    def __init__(self, messages: Sequence[Message], headers: Sequence[dict[str, bytes | None]] | None = None) -> None:
+        self.messages = messages
+        self.headers = headers or [dict(message.headers() or ()) for message in messages]  # type: ignore[arg-type]
+        self._texts: dict[str, list[str]] = {}
+
+    def __len__(self) -> int:
+        return len(self.messages)
+
+    def only(self, rows: Sequence[int]) -> RejectColumns:
+        """Some of them. ``rows`` ascend."""
+        if len(rows) == len(self):
+            return self
+        return RejectColumns([self.messages[row] for row in rows], [self.headers[row] for row in rows])
+
+    def reject(self, row: int) -> Reject:
+        """One of them, for the questions that few need."""
+        return Reject.of(self.messages[row])
+
+    def texts(self, name: str) -> list[str]:
+        """The header ``surecount.NAME``, or an empty text."""
+        if name not in self._texts:
+            values = self._values(name)
+            decoded = {value: (value or b"").decode("utf-8", "backslashreplace") for value in {*values}}
+            self._texts[name] = [*map(decoded.__getitem__, values)]
+        return self._texts[name]
+
+    def numbers(self, name: str, default: int) -> list[int]:
+        """The header ``surecount.NAME`` as an integer of 0 or more that fits into 64 bits."""
+        values = self._values(name)
+        return [int(value) if value and value.isdigit() and len(value) <= _MOST_DIGITS else default for value in values]
+
+    def _values(self, name: str) -> list[bytes | None]:
+        return [*map(dict.get, self.headers, repeat(PREFIX + name))]  # type: ignore[arg-type]
+
+    @cached_property
+    def offsets(self) -> list[int]:
+        """In the rejects topic."""
+        return [message.offset() or 0 for message in self.messages]
+
+    @cached_property
+    def values(self) -> list[bytes | None]:
+        """The values of the rejected records."""
+        return [*map(Message.value, self.messages)]
+
+    @cached_property
+    def written_ms(self) -> list[int]:
+        """When each reject was written."""
+        return [message.timestamp()[1] for message in self.messages]
+
+    @cached_property
+    def kafka_ms(self) -> list[int]:
+        """The Kafka timestamps of the rejected records; -1 for an invalid one."""
+        return self.numbers("timestamp", -1)
+
+    @cached_property
+    def sources(self) -> list[Source]:
+        """The origins that they state, without their offsets."""
+        pathways = [pathway or MAIN_PATHWAY for pathway in self.texts("pathway")]
+        return [*zip(pathways, self.texts("topic"), self.numbers("partition", 0), strict=True)]
+
+    @cached_property
+    def stated_offsets(self) -> list[int]:
+        """The offsets of those origins."""
+        return self.numbers("offset", 0)
+
+    @cached_property
+    def recounts(self) -> list[int | None]:
+        """The number of the recount that has written each. None if a job has."""
+        return [self.reject(row).recount if entry else None for row, entry in enumerate(self.texts("entry"))]
