@@ -13,7 +13,7 @@ from surecount.fates.rejects.reading import Reject
 from surecount.model.headers import PREFIX
 from surecount.model.spec import MAIN_PATHWAY
 
-_MOST_DIGITS = 18
+_TOO_LARGE = 1 << 63
 
 
 class RejectColumns:
@@ -47,11 +47,13 @@ class RejectColumns:
 
     def numbers(self, name: str, default: int) -> list[int]:
         """The header ``surecount.NAME`` as an integer of 0 or more that fits into 64 bits."""
-        values = self._values(name)
-        return [int(value) if value and value.isdigit() and len(value) <= _MOST_DIGITS else default for value in values]
+        numbers = [int(value) if value and value.isdigit() else default for value in self._values(name)]
+        if max(numbers, default=0) < _TOO_LARGE:
+            return numbers
+        return [number if number < _TOO_LARGE else default for number in numbers]
 
     def _values(self, name: str) -> list[bytes | None]:
-        return [*map(dict.get, self.headers, repeat(PREFIX + name))]  # type: ignore[arg-type]
+        return [*map(dict.get, self.headers, repeat(PREFIX + name))]
 
     @cached_property
     def offsets(self) -> list[int]:

@@ -195,8 +195,9 @@ LEFT JOIN entries voids ON voids.entry = coalesce(void_ids.void, own.void)
 LEFT JOIN (SELECT event_id, arg_min(why, rank) AS why FROM counted_events GROUP BY event_id) counted USING (event_id)
 LEFT JOIN (SELECT place, max(recount) AS newest FROM recounted_in GROUP BY place) USING (place)
 LEFT JOIN entries recounts ON recounts.entry = newest
-LEFT JOIN (SELECT place, string_agg(DISTINCT aggregate, ', ' ORDER BY aggregate) AS lacks FROM missing GROUP BY place)
-    USING (place);
+LEFT JOIN (
+    SELECT place, array_to_string(list_sort(list_distinct(list(aggregate))), ', ') AS lacks FROM missing GROUP BY place
+) USING (place);
 """
 
 BY_EVENTS = f"""

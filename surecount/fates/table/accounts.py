@@ -48,6 +48,8 @@ CREATE TABLE parts (part INT, name TEXT, rank BIGINT, counted_end BIGINT, ingest
 
 CREATE MACRO part_of(place) AS place >> {OFFSET_BITS};
 CREATE MACRO offset_of(place) AS place & {MAX_OFFSET};
+-- Sorts like the pair. Aggregates take numbers, since DuckDB cannot move a state with a text or a pair to disk.
+CREATE MACRO ordered(first, second) AS first::HUGEINT * {2**62} + second;
 CREATE MACRO booked(account, detail) AS {{'account': account, 'detail': detail}};
 CREATE MACRO counts(account) AS account IN ('counted', 'result', 'correction', 'open');
 CREATE MACRO has_read(cut, place) AS coalesce(cut.read_begin <= place AND place < cut.read_end, false);
@@ -64,7 +66,7 @@ SELECT records.*, refused.refusal AS given_up,
 FROM records
 LEFT JOIN dropped USING (place)
 -- A reject of ingest states the origin, and not where a relay has put the record.
-LEFT JOIN (SELECT place, max(refusal) AS refusal FROM given_up GROUP BY place) refused
+LEFT JOIN (FROM given_up WHERE rowid IN (SELECT max(rowid) FROM given_up GROUP BY place)) refused
     ON refused.place = if(is_raw AND NOT is_input, origin, records.place);
 
 -- The leader stands for its story: the raw record, or else a copy of it.
@@ -83,21 +85,22 @@ SELECT grouped.origin, raw, last_passed, is_counted, leader, records.event_id, r
 FROM grouped
 JOIN records ON records.record = leader
 JOIN parts ON parts.part = part_of(grouped.origin)
-LEFT JOIN (FROM records WHERE refusal IS NOT NULL) rejects ON rejects.record = reject;
+-- A join on disk holds all rows of one key in memory, so the key is never null.
+LEFT JOIN (FROM records WHERE refusal IS NOT NULL) rejects ON rejects.record = coalesce(reject, leader);
 """
 
 BY_JOBS = f"""
 CREATE OR REPLACE TABLE by_jobs AS
 WITH originals AS (
     -- An id that is used again beyond the horizon has passed several times. The nearest in time is the original.
-    SELECT copy.origin, arg_min(
-        parts.name || offset_of(passed.origin), (abs(passed.time_ms - copy.time_ms), passed.sort_key)
-    ) AS name
-    FROM stories copy
-    JOIN stories passed USING (event_id)
-    JOIN parts ON parts.part = part_of(passed.origin)
-    WHERE copy.last_passed IS NULL AND passed.last_passed IS NOT NULL
-    GROUP BY copy.origin
+    SELECT origin, parts.name || offset_of(original) AS name FROM (
+        SELECT copy.origin, arg_min(passed.origin, ordered(abs(passed.time_ms - copy.time_ms), passed.sort_key))
+        FROM stories copy
+        JOIN stories passed USING (event_id)
+        WHERE copy.last_passed IS NULL AND passed.last_passed IS NOT NULL
+        GROUP BY copy.origin
+    ) nearest(origin, original)
+    JOIN parts ON parts.part = part_of(original)
 ), attempts AS (
     -- A replay brings a record again. Each attempt that counts is booked, or else only the last one.
     SELECT origin, record, place, has_passed, place < parts.counted_end AS is_committed,
@@ -169,8 +172,8 @@ LEFT JOIN void_ids ON void_ids.event_id = recounted.event_id;
 
 -- Of the copies of an event, a recount takes the one that the job has counted, or else the first.
 CREATE OR REPLACE TABLE chosen AS
-SELECT recount, event_id, unnest(arg_min({'origin': origin, 'record': record}, (NOT was_counted, kafka_ms, sort_key)))
-FROM rereads
+SELECT recount, event_id, arg_min(origin, rank) AS origin, arg_min(record, rank) AS record
+FROM (SELECT *, ordered(kafka_ms::HUGEINT + if(was_counted, 0, 1::HUGEINT << 64), sort_key) AS rank FROM rereads)
 WHERE is_read AND is_accepted AND void IS NULL AND event_id IS NOT NULL
 GROUP BY recount, event_id;
 """
@@ -222,8 +225,10 @@ WITH earlier AS NOT MATERIALIZED (
     ) AS booking)
     FROM of_jobs
     LEFT JOIN (
-        SELECT origin, arg_min(of_chosen, recount) AS of_chosen FROM outcomes
-        SEMI JOIN (FROM of_jobs WHERE counted_at IS NULL) USING (origin) GROUP BY origin
+        SELECT origin, of_chosen FROM outcomes SEMI JOIN (
+            SELECT origin, min(recount) AS recount FROM outcomes
+            SEMI JOIN (FROM of_jobs WHERE counted_at IS NULL) USING (origin) WHERE of_chosen IS NOT NULL GROUP BY origin
+        ) USING (origin, recount)
     ) told USING (origin)
     WHERE NOT is_replaced
 ), taken_out AS (
@@ -261,8 +266,10 @@ WITH earlier AS NOT MATERIALIZED (
     JOIN entries ON entries.entry = new.recount
     LEFT JOIN (SELECT origin, refusal FROM stories WHERE refusal IS NOT NULL) USING (origin)
     LEFT JOIN (
-        SELECT origin, recount, arg_min(booking.detail, event) AS detail FROM of_jobs
-        WHERE is_replaced AND booking.account = 'rejected' GROUP BY origin, recount
+        SELECT origin, recount, booking.detail FROM of_jobs WHERE rowid IN (
+            SELECT arg_min(rowid, event) FROM of_jobs
+            WHERE is_replaced AND booking.account = 'rejected' GROUP BY origin, recount
+        )
     ) refused USING (origin, recount)
 )
 SELECT origin, event, turn, aggregate, plan, key, start_ms, end_ms, time_ms, amounts, is_asked,

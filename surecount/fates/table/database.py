@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import marshal
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager
 from itertools import chain, pairwise, repeat
 from typing import Any
@@ -17,8 +17,10 @@ from surecount._util import temporary
 from surecount.engine.fields.binary import value_bytes
 from surecount.errors import SurecountError
 
-MEMORY_LIMIT = "200MB"
+MEMORY_MB = 200
 """What does not fit goes to the temporary folder."""
+_MOST_MEMORY_MB = 1_600
+"""A statement that cannot go to disk is tried again with twice the memory, up to this."""
 _WAITING_ROWS = 20_000
 """A statement costs as much as thousands of rows, and Kafka gives a few hundred at a time."""
 _FETCHED_ROWS = 4_096
@@ -51,8 +53,9 @@ class Database:
         self._folder = temporary.Folder("fates")
         self.folder = self._folder.path
         self._failures = duckdb.IOException, duckdb.OutOfMemoryException, OSError
+        self._out_of_memory, self._memory_mb = duckdb.OutOfMemoryException, MEMORY_MB
         settings: dict[str, Any] = {
-            "memory_limit": MEMORY_LIMIT,
+            "memory_limit": f"{MEMORY_MB}MB",
             "temp_directory": str(self.folder / "spilled"),
             "threads": 1,  # each needs its own memory, and a job may run on the same cores
             "preserve_insertion_order": False,
@@ -97,7 +100,8 @@ class Database:
         """Run statements without a result."""
         self._flush()
         with self.guarded():
-            self._connection.execute(statements)
+            for statement in self._connection.extract_statements(statements):
+                self._execute(self._connection.execute, statement)
 
     def rows(self, query: str) -> Iterator[Row]:
         """The rows of a query, which are made as they are read. Other statements may run meanwhile."""
@@ -107,7 +111,7 @@ class Database:
         """The same in lists of up to ``size`` rows."""
         self._flush()
         with self.guarded(), closing(self._connection.cursor()) as cursor:
-            cursor.execute(query)
+            self._execute(cursor.execute, query)
             while page := cursor.fetchmany(size):
                 yield page
 
@@ -118,7 +122,7 @@ class Database:
         """
         self._flush()
         with self.guarded(), closing(self._connection.cursor()) as cursor:
-            for batch in cursor.sql(query).to_arrow_reader(_WAITING_ROWS):
+            for batch in self._execute(lambda query: cursor.sql(query).to_arrow_reader(_WAITING_ROWS), query):
                 begins = np.zeros(len(batch), bool)
                 begins[:1] = True
                 for column in batch.columns[:leading]:
@@ -151,6 +155,16 @@ class Database:
             if "Query interrupted" in str(error):  # DuckDB has dropped what the handler of the signal has raised
                 raise KeyboardInterrupt from None
             raise
+
+    def _execute[Result](self, execute: Callable[[Any], Result], statement: object) -> Result:
+        while True:
+            try:
+                return execute(statement)
+            except self._out_of_memory as error:
+                if self._memory_mb >= _MOST_MEMORY_MB or "failed to offload" in str(error):  # the disk is full
+                    raise
+            self._memory_mb *= 2
+            self._connection.execute(f"SET memory_limit = '{self._memory_mb}MB'")
 
     def _note(self, rows: int) -> None:
         self._waiting += rows

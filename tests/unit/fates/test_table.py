@@ -6,6 +6,7 @@ import random
 import signal
 import subprocess
 import sys
+from contextlib import closing
 
 import pytest
 
@@ -75,3 +76,14 @@ def test_ctrl_c_ends_a_query(database):
 def test_a_command_does_not_import_duckdb_before_it_has_records():
     program = "import sys, surecount.cli.rejects, surecount.cli.void; assert 'duckdb' not in sys.modules"
     subprocess.run([sys.executable, "-c", program], check=True)
+
+
+def test_a_statement_that_cannot_go_to_disk_gets_more_memory(monkeypatch):
+    monkeypatch.setattr(module, "MEMORY_MB", 10)
+    one_list = "SELECT len(list(n)) FROM range(2_000_000) numbers(n)"
+    with closing(Database("CREATE TABLE sizes (size INT)")) as database:
+        database.run(f"INSERT INTO sizes VALUES (1); INSERT INTO sizes {one_list}")
+        assert [*database.rows("FROM sizes ORDER BY size")] == [(1,), (2_000_000,)]
+    monkeypatch.setattr(module, "_MOST_MEMORY_MB", 10)
+    with closing(Database("")) as database, pytest.raises(SurecountError, match="Out of Memory"):
+        database.row(one_list)
