@@ -12,7 +12,7 @@ from surecount.engine.fields import failures, reasons
 from surecount.engine.fields.arrow_columns import to_list
 from surecount.errors import SurecountError
 from surecount.fates.records.engine_judge import EngineReader
-from surecount.fates.rejects.event_ids import decoded, stated_ms
+from surecount.fates.rejects.event_ids import batch_of_rejects, stated_ms
 from surecount.fates.rejects.reading import Reject
 from surecount.model.config import Pipeline
 from surecount.model.spec import MAX_EVENT_TIME_MS, Aggregate
@@ -42,7 +42,8 @@ class EventKeys:
         rows = [row for row, reject in enumerate(rejects) if reject.reason != reasons.OUT_OF_MEMORY]
         if rows and self._fields:
             records = [rejects[row] for row in rows]
-            for first, columns in decoded(self._reader, records, [*map(stated_ms, records)]):
+            batch = batch_of_rejects(records, [*map(stated_ms, records)], self._reader.spec)
+            for first, columns in self._reader.decoded(batch.values, batch.timestamps, batch.envelopes)[0]:
                 values = {field.name: to_list(columns.fields[field.column]) for field in self._fields}
                 for event, row in enumerate(columns.rows.tolist()):
                     key = {name: column[event] for name, column in values.items()}
