@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from surecount.model.refusals import FAILS_TRIAL, TAKES_OUT
+from surecount.model.refusals import FAILS_TRIAL, REVIVES, TAKES_OUT
 from tests.simulation.commands import Done
 from tests.simulation.flink import Cluster
 from tests.simulation.histories.faults import Fault
@@ -20,6 +20,7 @@ REBUILD = Cure(("rebuild", FILE, "--reason", "the owner's wish", "--yes"), raise
 _MOST_CURES = 8
 """For one thing that the owner wants, with the cures of refused cures."""
 _CHOOSE = re.compile("choose aggregates with --aggregate|close only the others: --aggregate")
+_MEANT = (FAILS_TRIAL, TAKES_OUT, REVIVES)
 _WAIT = ("--timeout", "30 s")
 
 
@@ -78,11 +79,9 @@ class Owner(Terminal):
                     continue
             if not self.may_be_refused:
                 raise Fault("refused without a cause", f"{words[0]}: {message}")
-            # This owner wants the stricter rules, and for all records.
-            if stricter := [
-                code for code in (FAILS_TRIAL, TAKES_OUT) if code in codes_in(message) and code not in words
-            ]:
-                words += ("--accept", stricter[0])
+            # This owner wants the new rules for all records, and the producer sends no dismissed reject again.
+            if meant := [code for code in _MEANT if code in codes_in(message) and code not in words]:
+                words += ("--accept", meant[0])
                 continue
             if part_in(message):  # that is a matter of billing
                 break
