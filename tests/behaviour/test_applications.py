@@ -13,6 +13,7 @@ import pytest
 
 from surecount._util import clock
 from surecount.cluster.flink import storage
+from surecount.cluster.flink.outages import OutageError
 from surecount.cluster.flink.run_ledger import Ledger
 from surecount.cluster.flink.snapshots import CHECKPOINT_DIR, SAVEPOINT_DIR, Folders, lineage
 from surecount.operate.lifecycle.launcher_rules import LAST_STATE
@@ -309,8 +310,14 @@ def test_a_start_waits_for_a_storage_that_fails_each_request_once(run, launcher,
 
 def test_a_start_waits_for_a_storage_that_fails_the_reader_of_snapshots(run, launcher, monkeypatch):
     savepoint, describe = launcher.suspend(), run.cluster._store.describe
-    outages = [[{"path": savepoint, "outage": ["the store throttles", ""]}]] * 3
-    monkeypatch.setattr(run.cluster._store, "describe", lambda paths: outages.pop() if outages else describe(paths))
+    outages = [OutageError("the store throttles")] * 3
+
+    def throttled(paths):
+        if outages:
+            raise outages.pop()
+        return describe(paths)
+
+    monkeypatch.setattr(run.cluster._store, "describe", throttled)
     launcher.deploy(savepoint)
     assert launcher.notes.count("waiting for the storage: the store throttles") == 3
 

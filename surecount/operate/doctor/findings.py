@@ -169,9 +169,12 @@ def examine(checks: Iterable[Check], facts: Facts) -> list[Row]:
 
 def _for_application(row: Row) -> Row:
     """Let a row advise no command that the cluster of an application refuses."""
-    check = replace(row.check, mend=for_application(row.check.mend))
-    reworded = (replace(one, seen=for_application(one.seen), mend=for_application(one.mend)) for one in row.findings)
-    return Row(check, tuple(reworded))
+    reworded = [
+        # Each finding takes the check's advice along, since findings are put into rows again.
+        replace(finding, seen=for_application(finding.seen), mend=for_application(finding.mend or row.check.mend))
+        for finding in row.findings
+    ]
+    return Row(row.check, tuple(reworded))
 
 
 def _explained(finding: Finding) -> Finding:
