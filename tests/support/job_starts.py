@@ -1,7 +1,7 @@
 """Count the starts of Flink jobs. Each costs some 20 CPU seconds, so their number decides how long CI takes.
 
 Tests start jobs through commands, on several clusters, and some of these are a command's own. All of them run Flink's
-command line. So each JVM logs its arguments, and the logs are counted.
+command line, which starts a Python. So each JVM logs the programs that it starts, and these lines are counted.
 """
 
 from __future__ import annotations
@@ -16,12 +16,21 @@ import pytest
 from tests.support import tally
 
 BUDGET = 30
-_SUBMISSION = re.compile(rb"^.*java_command: \S+\.CliFrontend run ", re.MULTILINE)
+_SUBMISSION = re.compile(rb'^.*ProcessBuilder\.start\(\).*python[^"]*" "-u" ', re.MULTILINE)
+_LOGGING = """
+handlers = java.util.logging.ConsoleHandler
+java.lang.ProcessBuilder.level = FINER
+java.lang.ProcessBuilder.handlers = java.util.logging.FileHandler
+java.util.logging.FileHandler.pattern = FOLDER/jvm-%u.log
+java.util.logging.FileHandler.append = true
+java.util.logging.FileHandler.limit = 0
+java.util.logging.FileHandler.formatter = java.util.logging.SimpleFormatter
+"""
 
 
 def count(folder: Path) -> int:
     """The number of jobs that the JVMs with a log in ``folder`` have submitted."""
-    return sum(bool(_SUBMISSION.search(log.read_bytes())) for log in folder.glob("jvm-*.log"))
+    return sum(len(_SUBMISSION.findall(log.read_bytes())) for log in folder.glob("jvm-*.log"))
 
 
 @pytest.fixture(scope="session", autouse=True)
@@ -32,7 +41,9 @@ def job_starts(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPath
         return
     folder = tally.folder() or tmp_path_factory.mktemp("tally")
     with pytest.MonkeyPatch.context() as patch:
-        log = f"-Xlog:arguments=info:file={folder}/jvm-%p-%t.log"
+        settings = tmp_path_factory.mktemp("logging") / "logging.properties"
+        settings.write_text(_LOGGING.replace("FOLDER", str(folder)), encoding="utf-8")
+        log = f"-Djava.util.logging.config.file={settings}"
         patch.setenv("JAVA_TOOL_OPTIONS", f"{os.environ.get('JAVA_TOOL_OPTIONS', '')} {log}")
         yield
     starts = count(folder)

@@ -53,7 +53,7 @@ def test_ci_fails_for_a_skip_and_for_too_many_starts_and_leaves_out_the_markers(
         "@pytest.mark.soak\ndef test_of_the_soak(): assert False\n"
     )
     for number in range(job_starts.BUDGET + 1):
-        (folder / f"jvm-{number}.log").write_text("[info] java_command: org.apache.flink.client.cli.CliFrontend run -d")
+        (folder / f"jvm-{number}.log").write_text('ProcessBuilder.start(): pid: 1, cmd: "bin/python3" "-u" "job.py"')
     printed = run_pytest(folder).stdout
     assert "CI allows no skip" in printed
     assert "the tests have started 31 jobs" in printed

@@ -56,6 +56,10 @@ def test_the_view_continues_to_publish_from_its_position(owner):
     before = published(owner.run.pipeline, "daily")
     owner.command("view", "--once")
     after = published(owner.run.pipeline, "daily")  # it checks that no version falls
+    # A row that the view still has is written again, with its date.
+    assert {row.pop("window_date") for row in after if "window_date" in row} <= {
+        row["window_start"][:10] for row in before
+    }
     assert [row | {"version": 0} for row in after] == [row | {"version": 0} for row in before]
     assert {row["amount"] for row in before if row["customer"] == "ada"} == {1_000, 53}
 

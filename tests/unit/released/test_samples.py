@@ -439,7 +439,8 @@ def test_the_headers_of_records_lead_to_their_origins(scenario: Scenario) -> Non
 
 @few_cases(2)
 @pytest.mark.usefixtures("copy")
-def test_commands_without_a_cluster_read_the_samples() -> None:
+def test_commands_without_a_cluster_read_the_samples(pipeline: Pipeline) -> None:
+    fill(pipeline, pipeline.view, [])  # only a view converts its tables
     for name, arguments in WITHOUT_CLUSTER.items():
         assert json.loads(invoke(*name.split(), *arguments, "--json")), name
 

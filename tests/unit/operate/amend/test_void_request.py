@@ -46,7 +46,7 @@ def test_an_origin_needs_its_pathway_only_if_two_have_the_topic() -> None:
         ({"origins": ["c:0:1"]}, "does not read c"),
         ({"origins": ["b:0:1"], "reason": " "}, "needs a reason"),
         ({"origins": ["b:0:1"], "reason": "x" * 501}, "needs a reason"),
-        ({"origins": ["b:0:1"], "accept": ["all"]}, "only not_found"),
+        ({"origins": ["b:0:1"], "accept": ["all"]}, "takes not_found"),
     ],
 )
 def test_wrong_usage_is_explained(given: dict[str, Any], error: str) -> None:
