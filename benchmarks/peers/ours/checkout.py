@@ -33,6 +33,7 @@ def pythons_of(released: Path | None) -> dict[str, list[str]]:
 def command_of(python: list[str], stack: Stack, *arguments: object) -> None:
     """Run a command of surecount on a stack. Raises SurecountError."""
     command = [*python, "-m", "surecount.cli.main", *arguments, "--dir", stack.directory]
-    done = subprocess.run([*map(str, command)], capture_output=True, text=True, check=False)
+    # In this checkout, the child processes of another one would import our code.
+    done = subprocess.run([*map(str, command)], cwd=stack.directory.parent, capture_output=True, text=True, check=False)
     if done.returncode:
         raise SurecountError(f"`surecount {arguments[0]}` failed:\n{done.stdout}{done.stderr}", exit_code=1)
