@@ -8,7 +8,7 @@ from tests.simulation.meter import JANUARY
 from tests.simulation.owner import INLINE, Owner
 
 FAULTS = {
-    "a dropped copy has passed": ("STORIES", f"fate = {KEPT}", "fate IS NOT NULL"),
+    "a dropped copy has passed": ("TABLES", f"fate = {KEPT}", "fate IS NOT NULL"),
     "a recount counts each copy": ("BY_RECOUNTS", "chosen.origin <> rereads.origin", "false"),
     "a recount takes the last copy": ("REREADS", "AS rank", "* -1 AS rank"),
 }

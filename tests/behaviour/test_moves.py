@@ -1,12 +1,16 @@
 """A recount moves records between accounts. What takes usage off a bill, or may bill it twice, needs consent."""
 
 import json
+import re
 import shlex
 from dataclasses import replace
 
 import pytest
 
+from surecount.cluster.kafka.alignment import Run
+from surecount.fates.table import paging
 from surecount.history.journal.entries import MoveCounts
+from surecount.history.log import KafkaLog
 from surecount.operate.amend import recount
 from surecount.operate.amend.moves import consent, new_rejects
 from surecount.operate.amend.moves.summary import Moves
@@ -110,6 +114,43 @@ def test_what_is_taken_out_stays_an_open_reject_until_the_rules_accept_it_again(
 
 def test_what_is_taken_out_can_be_dismissed_and_then_needs_consent_to_come_back(simulate):
     owner = renamed(simulate)
+    deploy(owner, "--accept", "takes_out")
+    owner.command("rejects dismiss", "--note", "test events", "--yes")
+    owner.edit(*WITH_ALIAS)
+    assert "dismissed → counted: 3 records" in refused_deploy(owner)
+    deploy(owner, "--accept", "revives")
+    assert january(owner) == 321
+
+
+def test_another_amount_in_one_aggregate_does_not_hide_that_a_record_leaves_the_other(simulate):
+    owner = team(simulate)
+    owner.send(1, qty=2, type="trial")
+    owner.edit('["amount"]\nwindow = "1 d"', '[{ field = "qty", name = "amount" }]\nwindow = "1 d"')
+    owner.edit('name = "monthly"', 'name = "monthly"\nwhere = [{ field = "type", not_one_of = ["trial"] }]')
+    assert "counted → filtered: 1 record " in refused_deploy(owner)
+
+
+def test_an_event_with_copies_is_taken_out_once_also_after_a_recount(simulate):
+    owner = team(simulate)
+    for _ in range(3):
+        owner.send(1, id="thrice", env="eu")
+    owner.edit('["live"]', '["live", "eu"]')
+    deploy(owner)
+    owner.edit('["live", "eu"]', '["live"]')
+    assert "counted → filtered: 1 record " in refused_deploy(owner)
+
+
+@MODES
+def test_moves_are_the_same_if_each_record_is_on_a_page_of_its_own(simulate, monkeypatch, ids):
+    owner = renamed(simulate, ids)
+    at_once, scan = refused_deploy(owner), KafkaLog.scan
+
+    def singly(*arguments):
+        return ([Run(at, [one])] for runs in scan(*arguments) for at, messages in runs for one in messages)
+
+    monkeypatch.setattr(KafkaLog, "scan", singly)
+    monkeypatch.setattr(paging, "PAGE_ROWS", 1)
+    assert re.findall("counted → .*", refused_deploy(owner)) == re.findall("counted → .*", at_once) != []
     deploy(owner, "--accept", "takes_out")
     owner.command("rejects dismiss", "--note", "test events", "--yes")
     owner.edit(*WITH_ALIAS)

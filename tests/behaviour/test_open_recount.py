@@ -263,8 +263,8 @@ def test_the_month_stays_open_if_kafka_has_deleted_its_records(simulate):
 
 
 def _miss_a_record(patch: pytest.MonkeyPatch) -> None:
-    added_up = job_state._added_up
-    patch.setattr(job_state, "_added_up", lambda events: added_up(events[1:]))
+    but_the_first = "counted_at > (SELECT min(counted_at) FROM by_jobs)"
+    patch.setattr(job_state, "_COUNTED", job_state._COUNTED.replace("counted_at IS NOT NULL", but_the_first))
 
 
 def _change_adjustments(patch: pytest.MonkeyPatch, change: Callable[[Any], Any]) -> None:

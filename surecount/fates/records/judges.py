@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 
 from confluent_kafka import Message
 
@@ -18,12 +18,15 @@ from surecount.history.journal.entries import Recount
 from surecount.history.kept import read_at
 from surecount.history.versions import NO_PAST, ConfigVersion, ConfigVersions, Past
 from surecount.model.config import Pipeline
+from surecount.model.spec import Spec
 
 
 class Judges:
     """The configurations of the jobs, from the run ledger, and those of recounts."""
 
-    def __init__(self, pipeline: Pipeline, history: Mapping[str, Past], judge: type[Judge] = Judge) -> None:
+    def __init__(
+        self, pipeline: Pipeline, history: Mapping[str, Past], judge: Callable[[Pipeline, Spec], Judge] = Judge
+    ) -> None:
         self._pipeline, self._judge = pipeline, judge
         counting = history.get("aggregate", NO_PAST).versions or [ConfigVersion(pipeline)]
         self.counting = [judge(one.pipeline, run_code.aggregate_spec_of(one)) for one in counting]

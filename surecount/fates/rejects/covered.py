@@ -1,4 +1,4 @@
-"""How an entry of the journal names rejects, and which raw records a dismissal covers."""
+"""How an entry of the journal names rejects, and which entries dismiss some."""
 
 from __future__ import annotations
 
@@ -72,30 +72,12 @@ class EntryDraft:
         )
 
 
-class Dismissals:
-    """Finds the dismissal of a raw record, in any generation, and also if Kafka has deleted its reject."""
+def dismissals(journal: Journal) -> list[Dismiss]:
+    """The entries of all generations that have written rejects off."""
+    return [entry for entry in journal.of_rejects if isinstance(entry, Dismiss) and entry.counts]
 
-    def __init__(self, journal: Journal) -> None:
-        self._entries = [entry for entry in journal.of_rejects if isinstance(entry, Dismiss) and entry.counts]
-        self._by_digest = {digest: entry for entry in self._entries for digest in entry.digests}
 
-    def __bool__(self) -> bool:
-        return bool(self._entries)
-
-    @property
-    def may_be_valid(self) -> bool:
-        """Whether the same rules may accept a dismissed record when they read it again."""
-        by_circumstances = {BEYOND_HORIZON, RECORD_TOO_LARGE, *PASSING}
-        return any(by_circumstances & entry.counts.keys() for entry in self._entries)
-
-    def of_record(self, record: Reject, reason: str | None, time_ms: int) -> Dismiss | None:
-        """The entry for a rejected record with this event time. Its headers are those of a reject."""
-        if entry := self._by_digest.get(digest_of(record)):
-            return entry
-        # A large entry names no records. In doubt it covers one, since that only makes somebody decide.
-        kafka_ms = record.number("timestamp") or 0
-        for entry in self._entries:
-            has_time = any(entry.begin <= ms < entry.end for ms in (time_ms, kafka_ms))
-            if not entry.digests and has_time and kafka_ms <= entry.at and (reason is None or reason in entry.counts):
-                return entry
-        return None
+def may_be_valid(journal: Journal) -> bool:
+    """Whether the same rules may accept a dismissed record when they read it again."""
+    by_circumstances = {BEYOND_HORIZON, RECORD_TOO_LARGE, *PASSING}
+    return any(by_circumstances & entry.counts.keys() for entry in dismissals(journal))

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from confluent_kafka import Message
 
 from surecount.fates.rejects.reading import Reject
+from surecount.fates.table.places import Places
 from surecount.history.journal.entries import Origin
 from surecount.model.config import Pipeline
 from surecount.model.headers import ORIGIN_HEADERS, PREFIX, RELAYED_HEADER, TIMESTAMP_HEADER, as_sent
@@ -38,3 +40,10 @@ def as_rejected(pipeline: Pipeline, message: Message) -> Reject:
             headers.append((f"producer.{name}" if is_renamed else name, value))
     headers.append((TIMESTAMP_HEADER, b"%d" % record.written_ms))
     return with_origin(Reject(origin.partition, origin.offset, 0, record.key, record.value, (*headers,)), origin)
+
+
+def given_up(places: Places, rejects: Iterable[Reject]) -> Iterator[tuple[int, str]]:
+    """The place at which a job has read the record of each reject, and the reason."""
+    for reject in rejects:
+        position = reject.read_at
+        yield places.of_position(position) if position else places.of_origin(reject.stated_origin), reject.reason

@@ -42,24 +42,33 @@ CREATE TABLE windows (place BIGINT, aggregate TEXT, start_ms BIGINT, end_ms BIGI
 CREATE TABLE replays (place BIGINT, earlier BIGINT, content BLOB);
 CREATE TABLE contents (place BIGINT, content BLOB);
 
--- The entries that dismiss or withhold rejects. A large one has no digests, and covers a range.
+
+CREATE VIEW suspects AS SELECT place, digest, reason, times, kafka_ms FROM selected JOIN rejects USING (place);
+"""
+
+COVER_TABLES = """
+-- The entries that dismiss or withhold rejects. A large one has no digests, and covers a range: the rejects before a
+-- place, or the raw records that were sent before it was written.
 CREATE TABLE covered_digests (entry INT, kind TEXT, digest TEXT);
-CREATE TABLE covered_ranges (entry INT, kind TEXT, reason TEXT, first_ms BIGINT, after_ms BIGINT, end_place BIGINT);
+CREATE TABLE covered_ranges (
+    entry INT, kind TEXT, reason TEXT, first_ms BIGINT, after_ms BIGINT, end_place BIGINT, written_ms BIGINT
+);
 """
 
 COVERS = """
-CREATE TABLE covers AS
+-- A suspect is a reject or its raw record. Without a reason, any range may cover it.
+CREATE OR REPLACE TABLE covers AS
 SELECT place,
     arg_min(entry, (is_large, entry)) FILTER (kind = 'dismiss') AS dismissal,
     arg_min(entry, (is_large, entry)) FILTER (kind = 'withhold') AS withheld
 FROM (
-    SELECT place, entry, kind, false AS is_large FROM selected JOIN covered_digests USING (digest)
+    SELECT place, entry, kind, false AS is_large FROM suspects JOIN covered_digests USING (digest)
     UNION ALL
     SELECT place, entry, kind, true
-    FROM rejects
-    JOIN covered_ranges ranges ON ranges.reason = rejects.reason AND part_of(end_place) = part_of(place)
-    JOIN (SELECT place, unnest(times) AS time_ms FROM selected) USING (place)
-    WHERE place < end_place AND first_ms <= time_ms AND time_ms < after_ms
+    FROM (SELECT place, reason, kafka_ms, unnest(times) AS time_ms FROM suspects) suspect
+    JOIN covered_ranges ranges ON first_ms <= time_ms AND time_ms < after_ms
+    WHERE coalesce(suspect.reason = ranges.reason, true)
+        AND coalesce(part_of(end_place) = part_of(place) AND place < end_place, kafka_ms <= written_ms)
 )
 GROUP BY place;
 """

@@ -91,12 +91,13 @@ class RejectTable:
         # A recount whose windows were all counted again decides nothing any more.
         recounts = [recount for recount in journal.recounts if journal.held_spans[recount.number]]
         self.fates = FateTable(
-            Topics(self.pipeline), journal, recounts, pack_ids=lambda ids: [*map(of_texts, ids)], with_near=False
-        )
+            Topics(self.pipeline), journal, recounts, pack_ids=lambda ids: [*map(of_texts, ids)],
+            with_near=False, with_values=False,
+        )  # fmt: skip
         self.database, self.places = self.fates.database, self.fates.places
         self._times, self._topic = EventTimes(pipeline), pipeline.topics.rejects
         self._judges: dict[int, Judge] = {}
-        self.database.run(states.TABLES)
+        self.database.run(states.TABLES + states.COVER_TABLES)
 
     def __enter__(self) -> Self:
         return self
@@ -298,7 +299,7 @@ class RejectTable:
             # The offsets of an entry mean nothing in a topic that was made again.
             ends: dict[TopicPartition, int] = offsets(entry.cut.outputs)
             for at, end in ends.items() if entry.cut.topic_ids.get(self._topic) == topic_id else ():
-                bounds = entry.begin, entry.end, self.places.of_position((*at, end))
+                bounds = entry.begin, entry.end, self.places.of_position((*at, end)), None
                 self.database.append(
                     "covered_ranges", ((entry.number, entry.kind, one, *bounds) for one in entry.counts)
                 )

@@ -55,11 +55,9 @@ CREATE MACRO counts(account) AS account IN ('counted', 'result', 'correction', '
 CREATE MACRO has_read(cut, place) AS coalesce(cut.read_begin <= place AND place < cut.read_end, false);
 CREATE MACRO has_window(span, event) AS
     span.aggregate = event.aggregate AND span.first_ms <= event.start_ms AND event.start_ms < span.after_ms;
-"""
 
-STORIES = f"""
 -- A record has passed if it has come as far as the job's windows.
-CREATE OR REPLACE VIEW seen AS
+CREATE VIEW seen AS
 SELECT records.*, refused.refusal AS given_up,
     CASE WHEN is_copy AND is_accepted THEN coalesce(dropped.code, {KEPT}) END AS fate,
     is_input AND (NOT is_copy OR (coalesce(fate = {KEPT}, false) AND refused.refusal IS NULL)) AS has_passed
@@ -67,8 +65,10 @@ FROM records
 LEFT JOIN dropped USING (place)
 -- A reject of ingest states the origin, and not where a relay has put the record.
 LEFT JOIN (FROM given_up WHERE rowid IN (SELECT max(rowid) FROM given_up GROUP BY place)) refused
-    ON refused.place = if(is_raw AND NOT is_input, origin, records.place);
+    ON refused.place = if(is_raw AND NOT is_copy, origin, records.place);
+"""
 
+STORIES = f"""
 -- The leader stands for its story: the raw record, or else a copy of it.
 CREATE OR REPLACE TABLE stories AS
 WITH grouped AS (

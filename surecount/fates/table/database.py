@@ -93,8 +93,12 @@ class Database:
 
     def replace(self, table: str, rows: Iterable[Row]) -> None:
         """Give a table other rows."""
-        self.run(f"DELETE FROM {table}")
+        self.empty(table)
         self.append(table, rows)
+
+    def empty(self, *tables: str) -> None:
+        """Remove all rows. After DELETE, they would keep their memory."""
+        self.run("".join(f"CREATE OR REPLACE TABLE {table} AS FROM {table} LIMIT 0;" for table in tables))
 
     def run(self, statements: str) -> None:
         """Run statements without a result."""

@@ -55,6 +55,7 @@ class FateTable:
     - ``aggregates``: those whose events are stored; None for all. ``question`` marks the events that it asks for.
     - ``pack_ids``: spells the void ids like the ids that :meth:`add` is given.
     - ``with_near``: whether to find out where a record would belong that does not count. That decodes it again.
+    - ``with_values``: whether to keep the records' values, for :meth:`value`.
 
     Its methods raise SurecountError. It is deleted by ``close``, with this object, or at exit.
     """
@@ -69,6 +70,7 @@ class FateTable:
         pack_ids: PackIds = packed,
         *,
         with_near: bool = True,
+        with_values: bool = True,
     ) -> None:
         self.topics, self.recounts, self._aggregates, self._question = topics, recounts, aggregates, question
         self.database, self.places = Database(accounts.TABLES), Places(topics)
@@ -76,9 +78,11 @@ class FateTable:
         """What the column ``plan`` stands for."""
         self.additions = 0
         """It grows with all that can change an account."""
+        self.rows = 0
+        """The number of records and events that it has."""
         self._records = self._events = self._looked_up = 0
         self._last_places: dict[int, int] = {}
-        self._may_repeat, self._with_near = False, with_near
+        self._may_repeat, self._with_near, self._with_values = False, with_near, with_values
         # DuckDB holds thousands of values at once, which would exceed its memory if they are large.
         with self.database.guarded():
             self._values = (self.database.folder / "values").open("w+b")
@@ -105,13 +109,18 @@ class FateTable:
             read.watermarks if topic == topics.clean else None,
         )
 
-    def add(self, records: LocatedRecords, judges: Mapping[int, Judge], ids: list[bytes | None] | None = None) -> None:
-        """Add records. ``judges`` are by the number of a recount, or ``JOB``. ``ids`` replace those that they read."""
+    def add(
+        self, records: LocatedRecords, judges: Mapping[int, Judge], ids: list[bytes | None] | None = None
+    ) -> Int64s:
+        """Add records, and return their numbers.
+
+        ``judges`` are by the number of a recount, or ``JOB``. ``ids`` replace those that they read.
+        """
         batch, size = records.batch, len(records.places)
         for judge in judges.values():  # first, so that a function that fails leaves no half of a record behind
             batch.judged(judge.truth)
         numbers = np.arange(self._records, self._records + size)
-        self._records, self.additions = self._records + size, self.additions + 1
+        self._records, self.rows, self.additions = self._records + size, self.rows + size, self.additions + 1
         self._note_order(records.places)
         of_job: dict[str, Any] = {"event_id": ids, "is_accepted": False, "has_events": False, "time_ms": 0}
         for recount, judge in judges.items():
@@ -134,14 +143,15 @@ class FateTable:
             is_input=records.is_input,
             is_copy=records.is_input and self.topics.pipeline.is_inline,
             **of_job,
-            **self._stored(batch),
+            **(self._stored(batch) if self._with_values else {}),
         )
+        return numbers
 
     def forget_records(self) -> None:
         """Begin again with other records."""
         if self.additions:
-            self.database.run("DELETE FROM records; DELETE FROM recounted; DELETE FROM events")
-        self.additions, self._last_places = 0, {}
+            self.database.empty("records", "recounted", "events", "dropped")
+        self.additions, self.rows, self._last_places = 0, 0, {}
 
     def give_up(self, refusals: Iterable[tuple[int, str]]) -> None:
         """Note the places at which a job has rejected records, whatever its rules say of them."""
@@ -181,7 +191,7 @@ class FateTable:
             self.database.replace("cuts", journal_rows.cut_rows(self.places, self.topics, self.recounts))
 
     def gather_stories(self) -> None:
-        """Make ``seen`` and ``stories``, and with recounts ``rereads`` and ``chosen``. Locate the cuts first."""
+        """Make ``stories``, and with recounts ``rereads`` and ``chosen``. Locate the cuts first."""
         with self.database.guarded():
             self._values.flush()
         if self._may_repeat:
@@ -239,7 +249,7 @@ class FateTable:
                 amounts=_packed_amounts(placed) if placed.counts else None,
                 is_asked=True if self._question is None else _are_asked(self._question, placed),
             )
-            self._events += size
+            self._events, self.rows = self._events + size, self.rows + size
         return has_events, times
 
     def _number_of(self, plan: AggregatePlan) -> int:

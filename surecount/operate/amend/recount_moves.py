@@ -9,8 +9,7 @@ from functools import cached_property
 
 from surecount.cluster.kafka.ranges import Ranges
 from surecount.engine.windowing import window_bounds
-from surecount.fates.records.topics import Topics
-from surecount.fates.rejects.covered import Dismissals
+from surecount.fates.rejects import covered
 from surecount.fates.rejects.reading import committed_ranges
 from surecount.history import run_code
 from surecount.history.deletions.outputs import deleted_from
@@ -18,7 +17,6 @@ from surecount.history.evidence.doubts import Doubt
 from surecount.history.evidence.rules import Rules, countings
 from surecount.history.journal.entries import Origin, offsets
 from surecount.history.journal.log import Journal
-from surecount.history.kept import CommittedFates
 from surecount.history.log import KafkaLog, OnProgress
 from surecount.history.partitions import Partitions
 from surecount.history.periods.bounds import shown, zone_of
@@ -30,9 +28,7 @@ from surecount.model.spec import FOREVER
 from surecount.operate.amend import recount_failures, recount_rejects
 from surecount.operate.amend.counting import Tally
 from surecount.operate.amend.moves import consent
-from surecount.operate.amend.moves.counters import Counters
-from surecount.operate.amend.moves.finding import MoveSearch
-from surecount.operate.amend.moves.job_facts import JobFacts
+from surecount.operate.amend.moves.finding import MoveSearch, unlisted_spans
 from surecount.operate.amend.moves.new_rejects import NewRejects
 from surecount.operate.amend.moves.summary import Moves
 from surecount.operate.amend.recount_differences import Comparison
@@ -69,33 +65,33 @@ class RecountMoves:
             rules = present[counting.is_behind_ingest]
             if (counting.rules.parts, counting.rules.spec.parses_first) != (rules.parts, rules.spec.parses_first):
                 return True
-        return self._counters.has_unlisted
+        return bool(unlisted_spans(self.journal, self.plan.spans))
 
     def may_hide_moves(self, comparison: Comparison, tally: Tally) -> bool:
         """Whether the same rules may move a record: a recount has no horizon, and a function may answer differently."""
-        if comparison.raises and Dismissals(self.journal).may_be_valid:
+        if comparison.raises and covered.may_be_valid(self.journal):
             return True
         return bool(comparison.lowered and tally.rejected and self.pipeline.spec().may_wait)
 
     def find(self, new_rejects: NewRejects) -> Moves:
         """Read the records."""
-        pipeline = self.pipeline
-        with closing(KafkaLog(pipeline.kafka)) as log:
-            fates = CommittedFates(log, pipeline, offsets(self.plan.cut.inputs)) if pipeline.is_inline else None
-            rejects_since_ms = self._rejects_since_ms(log)
-            rejects = recount_rejects.rejects_of_jobs(pipeline, self.scope, self.on_progress)
-            return MoveSearch(
-                old=pipeline,
-                journal=self.journal,
-                counters=self._counters,
-                job=JobFacts(Topics(pipeline), rejects, rejects_since_ms, fates),
-                present=self._counters.judge_of(pipeline, pipeline.spec()),
-                spans=self.plan.spans,
-                stretches=self.raw.stretches,
-                left_out=frozenset(self.replayed),
-                new_rejects=new_rejects,
-                on_progress=self.on_progress,
-            ).run()
+        pipeline, cut = self.pipeline, self.plan.cut
+        return MoveSearch(
+            old=pipeline,
+            new=pipeline,
+            history=self.history,
+            journal=self.journal,
+            spans=self.plan.spans,
+            stretches=self.raw.stretches,
+            topic_ids=cut.topic_ids,
+            rejects=recount_rejects.rejects_of_jobs(pipeline, self.scope, self.on_progress),
+            rejects_since_ms=self._rejects_since_ms(),
+            read_to=offsets(cut.inputs) if pipeline.is_inline else None,
+            left_out=self.replayed,
+            on_progress=self.on_progress,
+            result_limit=self.result_limit,
+            new_rejects=new_rejects,
+        ).run()
 
     def doubts(self, moves: Moves) -> list[Doubt]:
         """What needs consent."""
@@ -109,12 +105,7 @@ class RecountMoves:
                 yield Doubt(TAKES_OUT, f"the counts fall, and it is not known by which records: {why}", "")
                 return
 
-    @cached_property
-    def _counters(self) -> Counters:
-        topic_ids = self.plan.cut.topic_ids
-        return Counters(self.pipeline, self.history, self.journal, self.plan.spans, topic_ids, self.result_limit)
-
-    def _rejects_since_ms(self, log: KafkaLog) -> int:
+    def _rejects_since_ms(self) -> int:
         """The Kafka timestamp after which a record without a reject was not rejected."""
         pipeline = self.pipeline
         if recount_failures.was_recovered(self.history):
@@ -123,7 +114,8 @@ class RecountMoves:
         rejects = Partitions(pipeline.kafka, [pipeline.topics.rejects])
         rejects.await_stable(rejects.ends(), self.timeout_s, "the job's rejects to be committed")
         kept: Ranges = committed_ranges(pipeline)
-        deleted = deleted_from(pipeline, log, kept, self.journal, self.history)
+        with closing(KafkaLog(pipeline.kafka)) as log:
+            deleted = deleted_from(pipeline, log, kept, self.journal, self.history)
         # A producer's clock may be ahead.
         return deleted.until + pipeline.source.max_ahead if deleted.partitions else 0
 

@@ -8,14 +8,12 @@ from contextlib import closing, suppress
 from surecount.cluster.flink.code import users_code
 from surecount.cluster.kafka import topics
 from surecount.cluster.kafka.patterns import resolved
-from surecount.fates.records.topics import Topics
-from surecount.fates.rejects.covered import Dismissals
+from surecount.fates.rejects import covered
 from surecount.history.evidence.doubts import Doubt
 from surecount.history.evidence.left_alone import left_spans
 from surecount.history.evidence.rules import Rules, countings
 from surecount.history.journal.entries import Span
 from surecount.history.journal.log import Journal
-from surecount.history.kept import CommittedFates
 from surecount.history.ledger import LostRunError, history
 from surecount.history.log import KafkaLog
 from surecount.history.periods.bounds import shown, zone_of
@@ -24,9 +22,7 @@ from surecount.model.refusals import RESTATES
 from surecount.model.spec import FOREVER, MAX_EVENT_TIME_MS, NEVER
 from surecount.operate.amend import recount_rejects
 from surecount.operate.amend.moves import consent
-from surecount.operate.amend.moves.counters import Counters
-from surecount.operate.amend.moves.finding import MoveSearch
-from surecount.operate.amend.moves.job_facts import JobFacts
+from surecount.operate.amend.moves.finding import MoveSearch, unlisted_spans
 from surecount.operate.amend.moves.summary import Move, Moves
 from surecount.operate.rebuild.jobs import Jobs
 from surecount.operate.rebuild.plan import Plan
@@ -48,12 +44,11 @@ class RebuildMoves:
 
     def find(self) -> Moves:
         """Read the raw topics, unless nothing can move."""
-        old, observer = self._old, self._jobs.observer
+        old, journal, observer = self._old, self._journal, self._jobs.observer
         own = [old.topics.rejects, old.topics.replay, old.dropped_topic]
         existing = topics.existing(old.kafka, [*old.ingested_topics, *filter(None, own)])
         inputs = [name for name in existing if name in old.ingested_topics or name == old.topics.replay]
-        counters = Counters(old, self._history, self._journal, self._spans, topics.ids_of(old.kafka, inputs), None)
-        if not (self._has_other_rules() or counters.has_unlisted or Dismissals(self._journal).may_be_valid):
+        if not (self._has_other_rules() or unlisted_spans(journal, self._spans) or covered.may_be_valid(journal)):
             return Moves()
         observer.step("looking for records that change their account")
         with closing(KafkaLog(old.kafka)) as log:
@@ -62,18 +57,21 @@ class RebuildMoves:
             rejects = recount_rejects.rejects_of_jobs(old, None, observer.progress) if has_own else ()
             has_list = has_own and old.is_inline and old.dropped_topic in existing
             ranges = log.bounds(topics.offsets(old.kafka, inputs))
-            read_to = log.committed(old.aggregate_job.group_id, ranges) if has_list else {}
-            return MoveSearch(
-                old=old,
-                journal=self._journal,
-                counters=counters,
-                job=JobFacts(Topics(old), rejects, FOREVER, CommittedFates(log, old, read_to) if has_list else None),
-                present=counters.judge_of(self._new, self._new.spec()),
-                spans=self._spans,
-                stretches=[ranges],
-                left_out=frozenset(origin for recount in self._journal.recounts for origin in recount.replayed),
-                on_progress=observer.progress,
-            ).run()
+            read_to = log.committed(old.aggregate_job.group_id, ranges) if has_list else None
+        return MoveSearch(
+            old=old,
+            new=self._new,
+            history=self._history,
+            journal=journal,
+            spans=self._spans,
+            stretches=[ranges],
+            topic_ids=topics.ids_of(old.kafka, inputs),
+            rejects=rejects,
+            rejects_since_ms=FOREVER,
+            read_to=read_to,
+            left_out=[origin for recount in journal.recounts for origin in recount.replayed],
+            on_progress=observer.progress,
+        ).run()
 
     def doubts(self, moves: Moves, since_ms: int | None) -> Iterator[Doubt]:
         """What needs consent. ``since_ms`` is the ``--from`` of a deploy, which replaces earlier ones."""

@@ -78,9 +78,9 @@ class Moves:
     _cells: set[Cell] = field(default_factory=set)
     _wholly_changed: set[str] = field(default_factory=set)
 
-    def add(self, cause: Cause, times: list[int], examples: list[str], detail: str = "") -> None:
+    def add(self, cause: Cause, times: list[int], examples: list[str]) -> None:
         """Add records, given the event time of each, and the origins of the first ones."""
-        moved = self.by_cause.setdefault(cause, MovedRecords(times[0], times[0], detail=detail))
+        moved = self.by_cause.setdefault(cause, MovedRecords(times[0], times[0]))
         moved.records += len(times)
         moved.first_ms = min(moved.first_ms, *times)
         moved.last_ms = max(moved.last_ms, *times)
@@ -103,11 +103,7 @@ class Moves:
         if len(self._cells) < _MOST_CELLS:
             self._cells.add(cell)
         else:  # memory stays bounded, at the price of needless marks
-            self.touch_all(cell.aggregate)
-
-    def touch_all(self, aggregate: str) -> None:
-        """Note that any key and window of an aggregate may have changed."""
-        self._wholly_changed.add(aggregate)
+            self._wholly_changed.add(cell.aggregate)
 
     def are_all_touched(self, aggregate: str) -> bool:
         """Whether :meth:`touch` can add nothing for an aggregate."""
