@@ -60,6 +60,8 @@ def run(session: Session, only: Sequence[str], size: int, rounds: int, seed: int
                 failed.append(name)
                 continue
             out.print(f"| {' | '.join(report.cells(case, size, *sizes))} |", soft_wrap=True)
+            if missed := report.missed_goals(case, size, *sizes):
+                err.print(f"{name} misses its goal: {'; '.join(missed)}")
     if failed:
         again = f"--seed {seed} --size {size} --only {failed[0]}"
         raise SurecountError(f"failed: {', '.join(failed)}", f"repeat the first with {again}", exit_code=1)

@@ -71,25 +71,25 @@ def test_the_peak_memory_is_the_commands_own(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("name", "large", "goals"),
     [
-        ("void", Cost(8, 200), "2 ×: met; MB 2 ×: met"),
-        ("void", Cost(9, 201), "2 ×: **missed**; MB 2 ×: **missed**"),
-        ("query-csv", Cost(8, 101), "2 ×: met; MB growth 2: **missed**"),
-        ("http-pages", Cost(2, 50), "growth 1.5: **missed**"),
-        ("test", Cost(1, 50), "0.1 ms: met"),
-        ("test", Cost(1.1, 50), "0.1 ms: **missed**"),
-        ("audit", Cost(12, 500), ""),
-        ("audit", Cost(13, 500), "growth 12: **missed**"),
+        ("void", Cost(8, 200), []),
+        ("void", Cost(9, 201), ["2 ×", "MB 2 ×"]),
+        ("query-csv", Cost(8, 101), ["MB growth 2"]),
+        ("http-pages", Cost(2, 50), ["growth 1.5"]),
+        ("test", Cost(1, 50), []),
+        ("test", Cost(1.1, 50), ["0.1 ms"]),
+        ("audit", Cost(12, 500), []),
+        ("audit", Cost(13, 500), ["growth 12"]),
     ],
 )
-def test_a_row_says_which_goals_are_met(name: str, large: Cost, goals: str) -> None:
+def test_missed_goals_are_named(name: str, large: Cost, goals: list[str]) -> None:
     own = report.Sizes(Cost(1, 50), large)
-    assert report.cells(CASES[name], 10_000, own, report.Sizes(Cost(2, 50), Cost(4, 100)))[-1] == goals
+    assert report.missed_goals(CASES[name], 10_000, own, report.Sizes(Cost(2, 50), Cost(4, 100))) == goals
 
 
 def test_one_ratio_includes_the_start_and_one_does_not() -> None:
     own = report.Sizes(Cost(3, 50), Cost(12, 50))
     of_baseline = report.Sizes(Cost(1, 10), Cost(10, 10))
-    assert report.cells(CASES["send-jsonl"], 1_000, own, of_baseline)[-3:-1] == ["1.20", "1.00"]
+    assert report.cells(CASES["send-jsonl"], 1_000, own, of_baseline)[-2:] == ["1.20", "1.00"]
 
 
 def test_the_table_has_medians_and_a_wrong_answer_fails_at_the_end(
