@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from statistics import median_low
 
@@ -13,6 +13,7 @@ from surecount.audit.records.reasons import GIVEN_UP
 from surecount.cluster.kafka.alignment import Run
 from surecount.cluster.kafka.needles import Needles, sift
 from surecount.fates.records import prefilter
+from surecount.fates.records.batches import Batch
 from surecount.fates.records.events import Question
 from surecount.fates.records.judges import Judges
 from surecount.fates.records.judging import Judge
@@ -61,6 +62,12 @@ class Collector:
 
         return take
 
+    def add_refusals(self, rejects: Sequence[Message]) -> None:
+        """Add the job's rejects of raw records that were read already. These stand for them, so none is decoded."""
+        if rejects := [one for one in rejects if ENTRY_HEADER not in headers_of(one)]:
+            self._table.give_up(self._given_up(rejects))
+            self._add(rejects, Batch([None] * len(rejects), [0] * len(rejects)), {})
+
     def needles(self, choice: Choice) -> Needles:
         """Bytes of which each chosen record has one."""
         if (question := choice.question) is not None:
@@ -100,8 +107,10 @@ class Collector:
             rows = sorted({row for one in judges.values() for row in one.with_ids(batch, choice.ids)})
         if not rows:
             return
-        messages = [messages[row] for row in rows]
-        self._table.add(self._table.located(messages, batch.only(rows)), judges)
+        self._add([messages[row] for row in rows], batch.only(rows), judges)
+
+    def _add(self, messages: Sequence[Message], batch: Batch, judges: Mapping[int, Judge]) -> None:
+        self._table.add(self._table.located(messages, batch), judges)
         for headers in map(headers_of, messages) if messages[0].topic() == self._topics.rejects else ():
             # Inline, an origin may have been read several times, and the reject says which time it was refused.
             if position := read_at(header_text(headers, "read_at")):

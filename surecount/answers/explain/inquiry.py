@@ -22,6 +22,9 @@ from surecount.answers.explain.written import Outputs, closed_end
 from surecount.audit.records.plans import AggregatePlan
 from surecount.audit.records.windows import windows_of
 from surecount.cluster.kafka.alignment import Run
+from surecount.cluster.kafka.needles import sift
+from surecount.cluster.kafka.partition import TopicPartition
+from surecount.cluster.kafka.reader import offset_of
 from surecount.errors import DeniedError
 from surecount.fates.records.events import Question
 from surecount.fates.records.judges import Judges
@@ -108,7 +111,11 @@ class Inquiry:
         self._topics, self._names = now.topics, now.topics.pipeline.topics
         self._recounts = [entry for entry in now.journal.recounts if any(map(question.meets, entry.spans))]
         self._plans = self._judges.plans(question.aggregate, self._recounts)
-        self.table = FateTable(now.topics, now.journal, self._recounts, [question.aggregate], question)
+        self._lists = self._reading.cut is None
+        """An amendment only adds the records up. It takes its totals from Kafka alone."""
+        self.table = FateTable(
+            now.topics, now.journal, self._recounts, [question.aggregate], question, with_values=self._lists
+        )
         self._database, self._collector = self.table.database, Collector(self.table, self._judges)
         self._database.run(_TABLES + balance.TABLES)
         self._booked: tuple[int, Moment] | None = None
@@ -126,7 +133,7 @@ class Inquiry:
         windows = [windows_of(plan) for plan in self._plans]
         self._end = max((one.end_of(one.start_of(max(0, last))) for one in windows), default=question.end)
         self._lost = LostOutputs(self._reading.log, now, self._history, question, self._plans, self._end)
-        if self._reading.cut is None:  # an amendment takes its totals from Kafka alone
+        if self._lists:
             self._lost.replace(self._outputs, self._reading.log)
 
     def answer(self, *, everything: bool) -> Proof:
@@ -138,7 +145,7 @@ class Inquiry:
             found = self._compare()
         margin, is_last = self._steps.leaf, False
         while found.differences and not is_last:
-            is_last = self._is_all_read()
+            is_last = self._is_read(self._now.of([*self._needed(), *self._names.all]))
             if self._look_again(patient=is_last or found.exceeds):
                 self._read_likely(everything=everything)
             margin *= _GROWTH
@@ -152,7 +159,7 @@ class Inquiry:
         if self._topics.pipeline.source.id_fields:
             self._read_copies(_UNEXPLAINED)
             found = self._compare()
-        if self._reading.cut is None:  # an amendment does not ask which records were late
+        if self._lists:
             tell_late(self.table, self._plans)
         return self._proof(found)
 
@@ -227,13 +234,18 @@ class Inquiry:
         self._reading.read(self._now, wanted, self._take, self._read, self._needles)
 
     def _take_rejects(self, run: Run) -> None:
-        self._take(run)
         near = run.messages
         if not self._topics.relays:  # most rejects are ruled out by their offset alone, which is faster to read
             read = merged(one for (topic, _), some in self._read.items() if topic in self._topics.raw for one in some)
             bounds = [bound for one in read for bound in one]
             near = [message for message in near if bisect_right(bounds, stated_offset(message)) % 2]
-        if near := [*filter(self._is_near, near)]:
+        near = [*filter(self._is_near, near)]
+        # The raw record stands for a reject. One that has lost its value has no needle, and a relay's may be unread.
+        known = [] if self._topics.relays else [message for message in near if message.value()]
+        self._collector.add_refusals(sift(known, self._needles))
+        taken = {*map(offset_of, known)}
+        self._take(Run(run.topic_partition, [one for one in run.messages if offset_of(one) not in taken]))
+        if near and self._lists:
             batch = self._judges.batch(self._topics, near)
             self._unreadable += self._judges.first[-1].unreadable(batch, self._question.aggregate)
 
@@ -278,6 +290,8 @@ class Inquiry:
         With ``source.remember``, the other records of a day that was sent again are duplicates, and no rejects.
         """
         topics, leaf, raw = self._topics, self._steps.leaf, self._now.of(self._topics.raw)
+        if self._is_read(raw):
+            return False
         far = []  # one record of each leaf, with its Kafka timestamp
         is_far = _IS_UNLIKELY if topics.pipeline.is_inline else "raw IS NULL"
         self._database.replace("likely", self._likely_places())
@@ -307,8 +321,7 @@ class Inquiry:
         """The topics whose records count."""
         return [*self._topics.inputs, *(self._topics.raw if self._recounts else ())]
 
-    def _is_all_read(self) -> bool:
-        bounds = self._now.of([*self._needed(), *self._names.all])
+    def _is_read(self, bounds: Mapping[TopicPartition, Interval]) -> bool:
         return all(within(self._read.get(one, ()), whole) == merged([whole]) for one, whole in bounds.items())
 
     def _look_again(self, *, patient: bool) -> bool:

@@ -34,17 +34,20 @@ IsListed = Callable[[str, str], bool]
 _KINDS = """
 SELECT account, detail, plan, amounts IS NOT NULL, count(*) FROM listed GROUP BY ALL ORDER BY min(time_ms), max(time_ms)
 """
+_TIMED = """
+-- The events of a record stay together.
+SELECT listed.*, coalesce(last_ms, time_ms) AS order_ms FROM listed LEFT JOIN (
+    SELECT origin, max(time_ms) AS last_ms FROM by_recounts WHERE is_asked GROUP BY origin HAVING count(*) > 1
+) USING (origin)
+"""
+_EARLIEST = "SELECT max(order_ms) FROM (SELECT order_ms FROM ({timed}) ORDER BY order_ms LIMIT {limit})"
 _RECORDS = """
-SELECT account, detail, listed.origin, stories.event_id, value_at, value_bytes, schema_header,
-    plan, key, start_ms, listed.time_ms, amounts
-FROM listed
+SELECT account, detail, timed.origin, stories.event_id, value_at, value_bytes, schema_header,
+    plan, key, start_ms, timed.time_ms, amounts
+FROM ({timed}) timed
 JOIN stories USING (origin)
 JOIN records ON records.record = leader
--- The events of a record stay together.
-LEFT JOIN (
-    SELECT origin, max(time_ms) AS last_ms FROM by_recounts WHERE is_asked GROUP BY origin HAVING count(*) > 1
-) several ON several.origin = listed.origin
-ORDER BY coalesce(last_ms, listed.time_ms), sort_key, turn, event
+ORDER BY order_ms, sort_key, turn, event
 """
 
 
@@ -72,7 +75,12 @@ class Listed:
     def __iter__(self) -> Iterator[dict[str, Any]]:
         table, is_listed, read_value = self._table, self._is_listed, _value_reader(self._pipeline)
         is_short = is_listed is None and self._end is not None and self._end <= _SORTED_IN_MEMORY
-        rows = table.database.rows(f"{_RECORDS} LIMIT {self._end}" if is_short else _RECORDS)
+        query = _RECORDS.format(timed=_TIMED)
+        if is_short:  # then only the first events are joined with their records
+            [last_ms] = table.database.row(_EARLIEST.format(timed=_TIMED, limit=self._end))
+            table.database.run(f"CREATE OR REPLACE TABLE earliest AS FROM ({_TIMED}) WHERE order_ms <= {last_ms or 0}")
+            query = f"{_RECORDS.format(timed='FROM earliest')} LIMIT {self._end}"
+        rows = table.database.rows(query)
         if is_listed is not None:
             rows = (row for row in rows if is_listed(row[0], row[1]))
         keys = [[field.name for field in plan.keys] for plan in table.plans]

@@ -31,6 +31,8 @@ _MOST_GATHERED = 16_000
 """Of all partitions together."""
 _WORTH_A_PROCESS = 200_000
 _WORTH_SHARING = 8_000
+_WORTH_SENDING = 0.25
+"""If a larger share of the records has a needle, to pass them between processes costs more than to read them."""
 _PART = 500_000
 """At most so many offsets are sifted by the second process before it answers."""
 
@@ -184,13 +186,16 @@ class Reading:
             yield from self._runs(wanted, needles)
             return
         parts = split(wanted, 2 * math.ceil(size(wanted) / _PART / 2))
+        is_worth_it = True
         for own, other in zip(parts[::2], parts[1::2], strict=True):
-            sifter.ask(turns(other), needles)
+            if is_worth_it:
+                sifter.ask(turns(other), needles)
             yield from self._runs(own, needles)
-            if (found := sifter.answer(self._report)) is None:
+            if not is_worth_it or (found := sifter.answer(self._report)) is None:
                 yield from self._runs(other, needles)
             else:
                 self._done += size(other)
+                is_worth_it = sum(len(run.messages) for run in found) < size(other) * _WORTH_SENDING
                 yield from found
 
     def _runs(self, wanted: Intervals, needles: Needles) -> Iterator[Run]:

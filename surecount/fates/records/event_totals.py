@@ -13,7 +13,7 @@ from surecount.fates.records.events import Event
 from surecount.history.outputs.measures import KINDS, Name
 from surecount.history.outputs.totals import Total
 
-_MOST_VALUES = 300_000
+_MOST_VALUES = 1_000_000
 """So many different values of a field are held in memory."""
 
 

@@ -57,7 +57,7 @@ class Topics:
     def origins_of(self, messages: Sequence[Message]) -> Origins:
         """The origins of some records of one partition."""
         topic = messages[0].topic() or ""
-        offsets: list[Any] = [*map(Message.offset, messages)]
+        offsets: list[Any] = [message.offset() for message in messages]
         watermarks: list[int | None] = [None] * len(messages)
         if not self._states_origins(topic):
             return Origins(offsets, [self.origin_of(messages[0])[:3]] * len(messages), offsets, watermarks)

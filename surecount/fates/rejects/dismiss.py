@@ -51,7 +51,7 @@ def dismiss(
 
     items = OpenItems(pipeline, journal, history, on_progress)
     draft = EntryDraft(pipeline, items.ranges)
-    with items.decided(selection) as table:
+    with items.decided(selection, with_digests=True) as table:
         for row in table.database.rows(f"SELECT reason, digest, times {OPEN} ORDER BY place") if table else ():
             draft.add(*row)
     deleted_of = _periods_with_deleted(pipeline, journal, selection, items.ranges)

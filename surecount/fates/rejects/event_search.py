@@ -12,6 +12,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from contextlib import closing, suppress
 from functools import cached_property, partial
+from itertools import compress
 
 import numpy as np
 from confluent_kafka import Message
@@ -182,6 +183,19 @@ class EventSearch:
         as_record = Reject.of if states_origin else partial(as_rejected, pipeline)
         return table.ids.of_raw(messages, as_record)
 
+    @cached_property
+    def _rejected(self) -> np.ndarray:
+        """The sorted places at which the job has rejected records, unless a recount may have counted these."""
+        query = f"SELECT 0, read_at FROM rejects WHERE read_at NOT NULL AND {not self._table.fates.recounts}"
+        runs = self._database.runs(query, 1)
+        return np.sort(np.concatenate([[-1], *(rows["read_at"].to_numpy() for _, rows in runs)]))
+
+    def _unrejected(self, messages: Sequence[Message]) -> list[Message]:
+        """The records that may count. After an hour of a broken producer, these are few."""
+        at = messages[0].topic() or "", partition_of(messages[0])
+        places = self._table.places.of_offsets(at, [*map(offset_of, messages)])
+        return [*compress(messages, self._rejected[np.searchsorted(self._rejected, places, "right") - 1] != places)]
+
     def _find_candidates(self, searched: Sequence[Ranges]) -> None:
         table, pipeline = self._table, self._pipeline
         ranges: dict[TopicPartition, tuple[int, int]] = {}
@@ -195,10 +209,8 @@ class EventSearch:
             return
         # Without id fields, the copies of a record have its timestamp.
         since_ms = min(kafka_ms, time_ms) - table.ids.reach_ms if pipeline.source.id_fields else kafka_ms
-        unread = 0
-        for messages in read_messages(
-            pipeline.kafka, since(KafkaLog(pipeline.kafka), ranges, since_ms), table.on_progress
-        ):
+        unread, later = 0, since(KafkaLog(pipeline.kafka), ranges, since_ms)
+        for messages in filter(None, map(self._unrejected, read_messages(pipeline.kafka, later, table.on_progress))):
             at, ids = (messages[0].topic() or "", partition_of(messages[0])), self._ids_of(messages)
             rows = self._marked(ids)
             places = table.places.of_offsets(at, [offset_of(messages[row]) for row in rows])

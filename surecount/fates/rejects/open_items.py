@@ -78,7 +78,7 @@ class OpenItems:
             yield from items_in(table) if table else ()
 
     @contextmanager
-    def decided(self, selection: Selection) -> Iterator[RejectTable | None]:
+    def decided(self, selection: Selection, *, with_digests: bool = False) -> Iterator[RejectTable | None]:
         """Give a table whose view ``items`` has the selected rejects with their states. None if there are none."""
         pipeline, journal = self._pipeline, self._journal
         if all(begin >= end for begin, end in self.ranges.values()):
@@ -86,7 +86,9 @@ class OpenItems:
             return
         replays = PastReplays(pipeline, [*self.ranges], journal)
         seeks_events = self._searches and bool(pipeline.deduplicates or journal.recounts or journal.voids)
-        with RejectTable(pipeline, journal, self._history, self._on_progress, decodes=self._decodes) as table:
+        with RejectTable(
+            pipeline, journal, self._history, self._on_progress, decodes=self._decodes, with_digests=with_digests
+        ) as table:
             table.fill(self.ranges, selection, replays, with_ids=seeks_events)
             if table.failure is not None:
                 self.doubts.append(table.failure.message)

@@ -11,6 +11,8 @@ from itertools import chain
 from typing import Any, Self
 
 import numpy as np
+import pyarrow as pa
+import pyarrow.compute as pc
 from confluent_kafka import Message
 
 from surecount._util.garbage import rare_garbage_collection
@@ -40,7 +42,6 @@ from surecount.fates.table.queries import read_again
 from surecount.history.dropped import Int64s
 from surecount.history.journal.entries import Dismiss, Withhold, offsets
 from surecount.history.journal.log import Journal
-from surecount.history.kept import read_at
 from surecount.history.log import KafkaLog, OnProgress
 from surecount.history.scope import Scope
 from surecount.history.versions import History
@@ -48,6 +49,10 @@ from surecount.model.config import Pipeline
 from surecount.model.spec import MAX_EVENT_TIME_MS, Aggregate
 
 _POSITION = re.compile(r"([0-9]{1,9})@([0-9]{1,18})")
+_OF_ONE_ORIGIN = """
+SELECT place FROM rejects SEMI JOIN selected USING (place)
+WHERE origin IN (SELECT origin FROM rejects GROUP BY origin HAVING count(*) > 1)
+"""
 
 
 @dataclass(frozen=True)
@@ -79,11 +84,18 @@ class RejectTable:
     """The tables of ``states``, as a context manager. Its methods raise SurecountError.
 
     Without ``decodes``, it uses neither the pipeline's functions nor its schema registry. If they fail, ``decodes``
-    becomes false, and ``failure`` says why.
+    becomes false, and ``failure`` says why. Without ``with_digests``, only the rejects have one whose state needs it.
     """
 
     def __init__(
-        self, pipeline: Pipeline, journal: Journal, history: History, on_progress: OnProgress, *, decodes: bool = True
+        self,
+        pipeline: Pipeline,
+        journal: Journal,
+        history: History,
+        on_progress: OnProgress,
+        *,
+        decodes: bool = True,
+        with_digests: bool = True,
     ) -> None:
         self.pipeline, self.journal, self.history = resolved(pipeline), journal, history
         self.on_progress, self.decodes = on_progress, decodes
@@ -97,6 +109,7 @@ class RejectTable:
         self.database, self.places = self.fates.database, self.fates.places
         self._times, self._topic = EventTimes(pipeline), pipeline.topics.rejects
         self._judges: dict[int, Judge] = {}
+        self._with_digests = with_digests or any(entry.digests for entry in journal.of_rejects)
         self.database.run(states.TABLES + states.COVER_TABLES)
 
     def __enter__(self) -> Self:
@@ -142,7 +155,7 @@ class RejectTable:
         scope = Scope.of(selection.begin, selection.end, [pipeline])
         recent = {at[1]: first for at, (first, _) in scope.ranges(pipeline, KafkaLog(pipeline.kafka), ranges).items()}
         with rare_garbage_collection():
-            for part in map(RejectColumns, read_messages(pipeline.kafka, ranges, self.on_progress)):
+            for part in map(RejectColumns.of, read_messages(pipeline.kafka, ranges, self.on_progress)):
                 places, first = self._add_rejects(part), recent[part.messages[0].partition() or 0]
                 rows = [
                     row
@@ -154,6 +167,8 @@ class RejectTable:
                 if rows:
                     self._select(part.only(rows), places[rows], selection, replays, with_ids=with_ids)
         self.add_contents()
+        if not self._with_digests and self.database.has(_OF_ONE_ORIGIN):
+            self._add_digests()
         self._add_covers()
 
     def read(self, query: str) -> Iterator[tuple[list[Reject], list[Row]]]:
@@ -192,7 +207,7 @@ class RejectTable:
             len(part),
             place=places,
             origin=self.places.of_origins(part.sources, part.stated_offsets),
-            read_at=self._read_at(part.texts("read_at")),
+            read_at=self._read_at(part.binary("read_at")),
             written_ms=part.written_ms,
             kafka_ms=part.kafka_ms,
             reason=part.texts("reason"),
@@ -203,22 +218,22 @@ class RejectTable:
             has_value=[not size for size in part.texts("size")],
             replay_of=part.texts("replayed"),
         )
-        names = {name for name in {*chain.from_iterable(part.headers)} if name.endswith(REPLAY_HEADERS)}
-        for row, headers in enumerate(part.headers) if names else ():
-            if not names.isdisjoint(headers):
-                self.add_replays(part.reject(row), int(places[row]))
+        if any(name.endswith(REPLAY_HEADERS) for name in part.names):
+            for row, place in enumerate(places.tolist()):
+                self.add_replays(part.reject(row), place)
         return places
 
-    def _read_at(self, headers: Sequence[str]) -> list[int | None]:
+    def _read_at(self, headers: pa.BinaryArray) -> pa.Int64Array:
         """The places at which inline deduplication has read rejected records."""
-        split, firsts = [header.rpartition(":") for header in headers], {}
-        for partition in sorted({partition for partition, _, _ in split}):
-            if position := read_at(f"{partition}:0"):
-                firsts[partition] = self.places.of_position(position)
-        return [
-            firsts[partition] + min(int(offset), MAX_OFFSET) if partition in firsts and offset.isdecimal() else None
-            for partition, _, offset in split
-        ]
+        stated = pc.extract_regex(headers, r"^(?P<partition>.+:[0-9]{1,9}):(?P<offset>[0-9]{1,18})$")
+        partitions = pc.struct_field(stated, "partition").dictionary_encode()
+        firsts = []
+        for partition in partitions.dictionary.to_pylist():
+            topic, _, number = partition.decode("utf-8", "backslashreplace").rpartition(":")
+            firsts.append(self.places.of_position((topic, int(number), 0)))
+        offsets = pc.struct_field(stated, "offset").cast(pa.string()).cast(pa.int64())
+        capped = pc.min_element_wise(offsets, MAX_OFFSET, skip_nulls=False)
+        return pc.add(pa.array(firsts, pa.int64()).take(partitions.indices), capped)
 
     def _select(
         self, part: RejectColumns, places: Int64s, selection: Selection, replays: PastReplays | None, *, with_ids: bool
@@ -247,7 +262,7 @@ class RejectTable:
             "selected",
             len(rejects),
             place=places[rows],
-            digest=digests_of(rejects),
+            digest=digests_of(rejects) if self._with_digests else None,
             times=[judged.times[row] for row in rows],
             is_undated=is_undated[rows],
             event_id=self._ids_of(rejects, is_replay=replays is None) if with_ids and self.decodes else None,
@@ -286,6 +301,14 @@ class RejectTable:
                 for written_ms, times, is_believable in zip(part.written_ms, *judged, strict=True)
             ]
         )
+
+    def _add_digests(self) -> None:
+        database = self.database
+        database.run("CREATE TABLE digests (place BIGINT, digest TEXT)")
+        for messages, rows in self.messages(_OF_ONE_ORIGIN):
+            digests = digests_of(RejectColumns.of(messages))
+            database.insert("digests", len(rows), place=[place for (place,) in rows], digest=digests)
+        database.run("UPDATE selected SET digest = digests.digest FROM digests WHERE digests.place = selected.place")
 
     def _add_covers(self) -> None:
         large = []

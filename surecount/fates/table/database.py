@@ -17,7 +17,7 @@ from surecount._util import temporary
 from surecount.engine.fields.binary import value_bytes
 from surecount.errors import SurecountError
 
-MEMORY_MB = 200
+MEMORY_MB = 400
 """What does not fit goes to the temporary folder."""
 _MOST_MEMORY_MB = 1_600
 """A statement that cannot go to disk is tried again with twice the memory, up to this."""
@@ -81,7 +81,8 @@ class Database:
             return
         arrays = {}
         for name, column in columns.items():
-            arrays[name] = pa.array(column) if isinstance(column, list | np.ndarray) else pa.repeat(column, size)
+            is_column = isinstance(column, list | np.ndarray | pa.Array)
+            arrays[name] = pa.array(column) if is_column else pa.repeat(column, size)
         self._columns[table].append(pa.table(arrays))
         self._note(size)
 

@@ -119,9 +119,8 @@ def _read_stretch(table: FateTable, log: KafkaLog, rows: Sequence[Row]) -> Itera
 
 def lacks_fates(table: FateTable) -> bool:
     """Whether the list of dropped records has lost a valid record of a booked table."""
-    return table.topics.pipeline.is_inline and table.database.has(
-        f"FROM seen WHERE fate = {UNKNOWN} AND given_up IS NULL"
-    )
+    has = table.database.has
+    return has(f"FROM dropped WHERE code = {UNKNOWN}") and has(f"FROM seen WHERE fate = {UNKNOWN} AND given_up IS NULL")
 
 
 def is_untraced(event: Event) -> bool:

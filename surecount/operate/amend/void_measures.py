@@ -41,13 +41,13 @@ def change(void: Sequence[Event], others: Iterable[EventColumns] | None, written
     """
     if written is not None and written.count == len(void):
         others = ()
-    with_void, without_void = EventTotal(), EventTotal(event.plan for event in void)
-    for event in void:
-        with_void.add(EventColumns.of(event))
+    added = EventTotal(event.plan for event in void)
     for events in others or ():
-        with_void.add(events)
-        without_void.add(events)
-    plans, both, staying = without_void.plans, with_void.total(), without_void.total()
+        added.add(events)
+    staying = added.total()
+    for event in void:
+        added.add(EventColumns.of(event))
+    plans, both = added.plans, added.total()
     taken = Total.of_events(void, plans)
     less = Total.of_events((), plans).minus(taken)
     at_stake = _at_stake(Total.of_events(void), both, staying, written)

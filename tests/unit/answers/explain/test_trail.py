@@ -8,8 +8,10 @@ from typing import Any
 import pytest
 
 from surecount.answers.explain.answer import describe
-from surecount.answers.explain.reading import Gap
+from surecount.answers.explain.reading import Gap, Reading
 from surecount.answers.explain.trail import Trail
+from surecount.cluster.kafka.alignment import Run
+from surecount.cluster.kafka.sifter import _Copy
 from surecount.errors import DeniedError
 from surecount.fates.records.events import Question
 from surecount.history.journal.entries import Origin
@@ -260,3 +262,16 @@ def test_results_are_found_if_many_windows_have_closed_at_once(seed: int) -> Non
         answer = world.explain(customer, T0 + rng.randrange(hours - length + 1) * HOUR, length)
         assert answer["verdict"] == "adds_up"
         assert [*accounts(answer).values()] == ["result"] * length * (1 if customer else 6)
+
+
+def test_records_that_the_second_process_has_sifted_give_the_same_answer(monkeypatch) -> None:
+    world, read = eventful(1, ids=True), Reading._runs
+    group = world.sent[0].group
+    expected = world.explain(*group)
+
+    def copied(*arguments):
+        for at, messages in read(*arguments):
+            yield Run(at, [_Copy(at, m.offset(), m.timestamp(), m.key(), m.value(), m.headers()) for m in messages])
+
+    monkeypatch.setattr(Reading, "_shared", copied)
+    assert world.explain(*group) == expected
