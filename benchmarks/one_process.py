@@ -67,6 +67,7 @@ def run(rounds: int, seconds: float, released: Path | None) -> None:
             team = SmallTeam(on, f"team{number}")
             with err.status(f"{name}, round {number // len(programs) + 1}"), closing(programs[name](team)) as program:
                 measured[name].append(_measure(team, program, seconds))
+            err.print(f"{name}: {', '.join(f'{head} {value:.2f}' for head, value in measured[name][-1].items())}")
     heads = [*measured["surecount"][0]]
     rows = [(name, *(_cell(head, runs) for head in heads)) for name, runs in measured.items()]
     out.print(markdown(("program", *heads), rows), soft_wrap=True)

@@ -231,7 +231,7 @@ def client_env(layout: Layout, java: Path) -> dict[str, str]:
         # The scripts and the client call `python` by name.
         "PATH": os.pathsep.join([str(python.parent), environ.get("PATH", os.defpath)]),
         "JVM_ARGS": shlex.join(
-            [*jvm.QUIET, jvm.QUICK_COMPILER, *opened, *aot_cache(java).options(), f"-Djava.io.tmpdir={scratch}"]
+            [*jvm.QUIET, *jvm.FRUGAL, *opened, *aot_cache(java).options(), f"-Djava.io.tmpdir={scratch}"]
         ),
         "TMPDIR": str(scratch),
     }

@@ -9,7 +9,8 @@ QUIET = ("-XX:-UsePerfData",)
 # On few cores, the optimizing compiler keeps each broker and JobManager busy for minutes, while TaskManagers wait for a
 # core. A submission takes 10 s with this option, 13 s without.
 QUICK_COMPILER = "-XX:TieredStopAtLevel=1"
-FRUGAL = ("-XX:+UseSerialGC", "-Xms64m", "-Xmn32m", QUICK_COMPILER)
+# Most methods that a start runs a few hundred times never run again, so to compile them costs more than it saves.
+FRUGAL = ("-XX:+UseSerialGC", "-Xms64m", "-Xmn32m", "-XX:CompileThresholdScaling=3", QUICK_COMPILER)
 
 
 def fatal_error_options(lib: Path) -> list[str]:
