@@ -198,7 +198,7 @@ services:
         - http://jobmanager-1:8081
         - http://jobmanager-2:8081
 
-  # Not started by `up`. Run it with: docker compose run --rm surecount submit shop-compose.toml
+  # Not started by `up`. Run it with: docker compose run --rm surecount deploy shop-compose.toml
   surecount:
     <<: *server
     restart: "no"
@@ -222,7 +222,7 @@ services:
       taskmanager-1: { condition: service_healthy }
 
   # With `docker compose --profile serve up`: the view with its page, the continuous audit and the monitor.
-  # They wait for the topics, which `submit` creates. The page's token: docker compose exec serve cat /state/view-token
+  # They wait for the topics, which `deploy` creates. The page's token: docker compose exec serve cat /state/view-token
   serve:
     <<: [*server, *serve-limits, *beside-the-jobs]
     hostname: serve

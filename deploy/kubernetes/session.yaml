@@ -1,4 +1,4 @@
-# A cluster for many jobs: `surecount submit`, `stop` and `start` run them, and keep the run ledger.
+# A cluster for many jobs: `surecount deploy`, `stop` and `start` run them, and keep the run ledger.
 apiVersion: flink.apache.org/v1beta1
 kind: FlinkDeployment
 metadata:

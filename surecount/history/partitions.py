@@ -41,7 +41,7 @@ class Partitions:
         if missing := [topic for topic in topics if topic not in counts]:
             raise SurecountError(
                 f"there is no topic {', '.join(missing)} at {kafka.bootstrap_servers}",
-                "create the source topics and submit the pipeline first: its jobs create the topics that they write",
+                "create the source topics and deploy the pipeline first: its jobs create the topics that they write",
             )
         self.all = [(topic, partition) for topic in topics for partition in range(counts[topic])]
         # By partition and offset: where the next record is, or up to where there is none.

@@ -300,7 +300,7 @@ CHECKS: tuple[Check, ...] = (
         "in some records of the raw topics: event times that count in 1970 or look like dates, and Kafka keys that "
         "keep their schema's id or are binary numbers",
         "such records count in wrong windows or groups, and the audit reads them in the same way",
-        "correct the pipeline file, upgrade, and recount",
+        "correct the pipeline file, and deploy it",
         schema_rules.records,
         costly=True,
     ),
