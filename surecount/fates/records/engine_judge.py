@@ -28,6 +28,11 @@ from surecount.fates.records.judging import Judge
 from surecount.history.journal.entries import EventId
 from surecount.model.spec import Spec
 
+# Amendments may not import the audit's readers. They need the names of these types, and cannot call an alias.
+type AnyJudge = Judge
+type Plan = AggregatePlan
+type BatchVerdicts = Judged
+
 
 class EngineJudge(Judge):
     """A judge with the engine's decoder and windows. Of the audit it takes only types, and its wait for Retry.

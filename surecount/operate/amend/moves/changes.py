@@ -9,24 +9,24 @@ from typing import Any
 import numpy as np
 import pyarrow as pa
 
-from surecount.audit.records.plans import AggregatePlan
 from surecount.engine.decoding.columns import Bools
+from surecount.fates.records.engine_judge import Plan
 from surecount.fates.table.database import unpacked_column
 from surecount.fates.table.filling import amount_names
 from surecount.history.outputs.measures import KINDS
 
 
-def field_names(plan: AggregatePlan) -> tuple[list[str], list[str]]:
+def field_names(plan: Plan) -> tuple[list[str], list[str]]:
     """The fields in the columns ``key`` and ``amounts``."""
     return [field.name for field in plan.keys], amount_names(plan)
 
 
-def set_names(plan: AggregatePlan) -> set[str]:
+def set_names(plan: Plan) -> set[str]:
     """The fields whose distinct values are counted."""
     return {measure.field.name for measure in plan.measures if not KINDS[measure.kind].is_mergeable}
 
 
-def compared(old: AggregatePlan, new: AggregatePlan, pairs: pa.RecordBatch) -> tuple[Bools, list[str | None]]:
+def compared(old: Plan, new: Plan, pairs: pa.RecordBatch) -> tuple[Bools, list[str | None]]:
     """Whether each of the ``UNLIKE`` pairs differs in a field that both plans have, and the first emptied one."""
     before, after = _values(old, pairs, "old"), _values(new, pairs, "new")
     differs: Bools = pairs["has_other_time"].to_numpy(zero_copy_only=False)
@@ -40,7 +40,7 @@ def compared(old: AggregatePlan, new: AggregatePlan, pairs: pa.RecordBatch) -> t
     return differs, emptied
 
 
-def _values(plan: AggregatePlan, pairs: pa.RecordBatch, side: str) -> dict[str, Sequence[Any]]:
+def _values(plan: Plan, pairs: pa.RecordBatch, side: str) -> dict[str, Sequence[Any]]:
     values: dict[str, Sequence[Any]] = {}
     for names, column in zip(field_names(plan), ("key", "amounts"), strict=True):
         tuples = unpacked_column(pairs[f"{side}_{column}"])

@@ -9,15 +9,13 @@ from itertools import count
 import numpy as np
 from confluent_kafka import Message
 
-from surecount.audit.records.judged import Judged
 from surecount.cluster.kafka.alignment import Run
 from surecount.cluster.kafka.ranges import Ranges
 from surecount.cluster.kafka.reader import offset_of
 from surecount.engine.decoding.columns import Bools, Int64s
 from surecount.fates.records.batches import Batch
-from surecount.fates.records.engine_judge import EngineJudge
+from surecount.fates.records.engine_judge import AnyJudge, BatchVerdicts, EngineJudge
 from surecount.fates.records.judges import Judges
-from surecount.fates.records.judging import Judge
 from surecount.fates.records.topics import batch_of
 from surecount.fates.table.accounts import JOB
 from surecount.fates.table.filling import FateTable
@@ -68,7 +66,7 @@ class Verdicts:
         table: FateTable,
         journal: Journal,
         judges: Judges,
-        present: Judge,
+        present: AnyJudge,
         spans: Sequence[Span],
         rejects_since_ms: int,
     ) -> None:
@@ -86,7 +84,7 @@ class Verdicts:
         for of_job, messages in self._judges.split(self._table.topics, run):
             self._add(of_job, messages)
 
-    def _add(self, of_job: Judge, messages: list[Message]) -> None:
+    def _add(self, of_job: AnyJudge, messages: list[Message]) -> None:
         table, present = self._table, self._present
         at, size = (messages[0].topic() or "", messages[0].partition() or 0), len(messages)
         is_replay = at[0] == table.topics.pipeline.topics.replay
@@ -119,7 +117,7 @@ class Verdicts:
             may_have_counted=may_have_counted & (of_job.spec.may_wait and not (is_replay and table.topics.has_ingest)),
         )  # fmt: skip
 
-    def _batch(self, messages: list[Message], *judges: Judge) -> Batch:
+    def _batch(self, messages: list[Message], *judges: AnyJudge) -> Batch:
         return batch_of(self._table.topics, messages, with_envelopes=any(one.spec.reads_envelopes for one in judges))
 
     def _concerns(self, recount: Recount, times: Int64s) -> bool:
@@ -128,7 +126,7 @@ class Verdicts:
         held = self._held[recount.number]
         return any(span.begin < end and begin < span.end for span in held for begin, end in ranges)
 
-    def _refused(self, batch: Batch, by_job: Judged, now: Judged) -> tuple[Bools, Int64s]:
+    def _refused(self, batch: Batch, by_job: BatchVerdicts, now: BatchVerdicts) -> tuple[Bools, Int64s]:
         """Whether each new reject concerns the asked aggregates, and the best time that each record has."""
         is_refused = np.zeros(len(batch.values), bool)
         times = np.clip(np.array(batch.timestamps, np.int64), 0, MAX_EVENT_TIME_MS - 1)
@@ -140,19 +138,19 @@ class Verdicts:
             times[rows[bare.accepted]] = bare.times[bare.accepted]
         return is_refused, times
 
-    def _disagree(self, judge: Judge, was: Judged, now: Judged) -> Bools:
+    def _disagree(self, judge: AnyJudge, was: BatchVerdicts, now: BatchVerdicts) -> Bools:
         differ: Bools = (was.accepted != now.accepted) | _are_rejected(was)
         for name in judge.plans.keys() & self._names:
             differ |= was.wanted[judge.plans[name].number] != now.wanted[self._present.plans[name].number]
         return differ
 
 
-def names_in(spans: Sequence[Span], judge: Judge) -> list[str]:
+def names_in(spans: Sequence[Span], judge: AnyJudge) -> list[str]:
     """The aggregates of some spans that some rules have."""
     return [name for name in dict.fromkeys(span.aggregate for span in spans) if name in judge.plans]
 
 
-def _are_rejected(judged: Judged) -> Bools:
+def _are_rejected(judged: BatchVerdicts) -> Bools:
     rejected = np.zeros(len(judged.times), bool)
     rejected[[*judged.rejected]] = True
     return rejected
