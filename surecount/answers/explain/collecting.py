@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from statistics import median_low
 
@@ -13,7 +13,6 @@ from surecount.audit.records.reasons import GIVEN_UP
 from surecount.cluster.kafka.alignment import Run
 from surecount.cluster.kafka.needles import Needles, sift
 from surecount.fates.records import prefilter
-from surecount.fates.records.batches import Batch
 from surecount.fates.records.events import Question
 from surecount.fates.records.judges import Judges
 from surecount.fates.records.judging import Judge
@@ -66,7 +65,8 @@ class Collector:
         """Add the job's rejects of raw records that were read already. These stand for them, so none is decoded."""
         if rejects := [one for one in rejects if ENTRY_HEADER not in headers_of(one)]:
             self._table.give_up(self._given_up(rejects))
-            self._add(rejects, Batch([None] * len(rejects), [0] * len(rejects)), {})
+            self._give_up_where_read(rejects)
+            self._table.add_refusals(rejects)
 
     def needles(self, choice: Choice) -> Needles:
         """Bytes of which each chosen record has one."""
@@ -107,11 +107,13 @@ class Collector:
             rows = sorted({row for one in judges.values() for row in one.with_ids(batch, choice.ids)})
         if not rows:
             return
-        self._add([messages[row] for row in rows], batch.only(rows), judges)
+        messages = [messages[row] for row in rows]
+        self._table.add(self._table.located(messages, batch.only(rows)), judges)
+        if messages[0].topic() == self._topics.rejects:
+            self._give_up_where_read(messages)
 
-    def _add(self, messages: Sequence[Message], batch: Batch, judges: Mapping[int, Judge]) -> None:
-        self._table.add(self._table.located(messages, batch), judges)
-        for headers in map(headers_of, messages) if messages[0].topic() == self._topics.rejects else ():
+    def _give_up_where_read(self, rejects: Iterable[Message]) -> None:
+        for headers in map(headers_of, rejects):
             # Inline, an origin may have been read several times, and the reject says which time it was refused.
             if position := read_at(header_text(headers, "read_at")):
                 self._table.give_up([(self._table.places.of_position(position), refusal_of(headers))])

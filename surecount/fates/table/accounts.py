@@ -35,6 +35,8 @@ CREATE TABLE events (
 -- Where a job has rejected a record that may be valid, and what the list of dropped records has not kept.
 CREATE TABLE given_up (place BIGINT, refusal TEXT);
 CREATE TABLE dropped (place BIGINT, code UTINYINT);
+-- Rejects that were not decoded. Each only adds its refusal to its raw record, if that is among the records.
+CREATE TABLE refusals (origin BIGINT, refusal TEXT);
 
 -- The journal. A span has the windows of which a recount is the newest.
 CREATE TABLE entries (entry INT, id TEXT, reason TEXT);
@@ -80,13 +82,16 @@ WITH grouped AS (
         coalesce(raw, reject, min(record) FILTER (has_passed), min(record)) AS leader
     FROM seen GROUP BY origin
 )
-SELECT grouped.origin, raw, last_passed, is_counted, leader, records.event_id, records.time_ms, rejects.refusal,
+SELECT grouped.origin, raw, last_passed, is_counted, leader, records.event_id, records.time_ms,
+    coalesce(rejects.refusal, if(raw IS NULL, NULL, stated.refusal)) AS refusal,
     (parts.rank << {OFFSET_BITS}) + offset_of(grouped.origin) AS sort_key
 FROM grouped
 JOIN records ON records.record = leader
 JOIN parts ON parts.part = part_of(grouped.origin)
 -- A join on disk holds all rows of one key in memory, so the key is never null.
-LEFT JOIN (FROM records WHERE refusal IS NOT NULL) rejects ON rejects.record = coalesce(reject, leader);
+LEFT JOIN (FROM records WHERE refusal IS NOT NULL) rejects ON rejects.record = coalesce(reject, leader)
+LEFT JOIN (FROM refusals WHERE rowid IN (SELECT max(rowid) FROM refusals GROUP BY origin)) stated
+    ON stated.origin = grouped.origin;
 """
 
 BY_JOBS = f"""

@@ -147,6 +147,13 @@ class FateTable:
         )
         return numbers
 
+    def add_refusals(self, rejects: Sequence[Message]) -> None:
+        """Add what the rejects of one partition say of their raw records, without their own records."""
+        read, refusals = self.topics.origins_of(rejects), [refusal_of(headers_of(reject)) for reject in rejects]
+        origins = self.places.of_origins(read.sources, read.stated_offsets)
+        self.database.insert("refusals", len(rejects), origin=origins, refusal=refusals)
+        self.additions += 1
+
     def forget_records(self) -> None:
         """Begin again with other records."""
         if self.additions:
