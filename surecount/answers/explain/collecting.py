@@ -63,7 +63,9 @@ class Collector:
 
     def add_refusals(self, rejects: Sequence[Message]) -> None:
         """Add the job's rejects of raw records that were read already. These stand for them, so none is decoded."""
-        if rejects := [one for one in rejects if ENTRY_HEADER not in headers_of(one)]:
+        # What a recount has rejected follows from its own rules.
+        rejects = [reject for reject in rejects if ENTRY_HEADER not in headers_of(reject)]
+        if rejects:
             self._table.give_up(self._given_up(rejects))
             self._give_up_where_read(rejects)
             self._table.add_refusals(rejects)

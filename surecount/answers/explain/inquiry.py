@@ -244,7 +244,8 @@ class Inquiry:
         known = [] if self._topics.relays else [message for message in near if message.value()]
         self._collector.add_refusals(sift(known, self._needles))
         taken = {*map(offset_of, known)}
-        self._take(Run(run.topic_partition, [one for one in run.messages if offset_of(one) not in taken]))
+        others = [message for message in run.messages if offset_of(message) not in taken]
+        self._take(Run(run.topic_partition, others))
         if near and self._lists:
             batch = self._judges.batch(self._topics, near)
             self._unreadable += self._judges.first[-1].unreadable(batch, self._question.aggregate)

@@ -69,7 +69,8 @@ class MoveSearch:
 
 def unlisted_spans(journal: Journal, spans: Sequence[Span]) -> list[Span]:
     """The windows among some whose newest recount is of a release up to 0.6.0. It has taken records out untraced."""
-    held = (span for one in journal.recounts if one.moves is None for span in journal.held_spans[one.number])
+    unlisted = [recount.number for recount in journal.recounts if recount.moves is None]
+    held = [span for number in unlisted for span in journal.held_spans[number]]
     return [
         done
         for done in held

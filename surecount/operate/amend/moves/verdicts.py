@@ -118,7 +118,8 @@ class Verdicts:
         )  # fmt: skip
 
     def _batch(self, messages: list[Message], *judges: AnyJudge) -> Batch:
-        return batch_of(self._table.topics, messages, with_envelopes=any(one.spec.reads_envelopes for one in judges))
+        reads_envelopes = any(judge.spec.reads_envelopes for judge in judges)
+        return batch_of(self._table.topics, messages, with_envelopes=reads_envelopes)
 
     def _concerns(self, recount: Recount, times: Int64s) -> bool:
         """Whether a recount has counted one of the asked windows, or one from which a record may come into them."""
