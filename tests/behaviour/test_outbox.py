@@ -131,6 +131,17 @@ def test_the_items_add_up_through_late_events_voids_a_recount_a_rebuild_and_a_lo
     assert totals == [(0, 1), (1, 7), (7, 15), (15, 415), (415, 15)]
 
 
+def test_a_credit_does_not_wait_when_all_results_of_its_window_are_partial(simulate):
+    owner = Billed(simulate)
+    owner.send(1)
+    mistaken = owner.send(20)
+    owner.upgrade('["live"]', '["live", "eu"]')
+    assert owner.pass_on() == {1: 21}
+    owner.skip_to("2025-01-02")
+    owner.void(mistaken)
+    assert owner.pass_on() == {1: -20}
+
+
 def test_a_batch_comes_again_until_it_is_acknowledged_and_wrong_input_changes_nothing(simulate):
     owner = Billed(simulate)
     assert "no view has filled it yet" in owner.refused(code=2)

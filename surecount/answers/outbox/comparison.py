@@ -39,7 +39,7 @@ class Comparison:
         self._rows = rows = view.rows
         self._empty = Total.empty(view.aggregate).members()
         self._first = max(state.since, view.whole_from)
-        is_due = "" < state.revisit_at <= rows.closed_until
+        is_due = "" < state.revisit_at <= view.closed_until
         # An earlier mark means that the database was restored from a copy.
         self._is_full = is_due or view.identity != state.source or not "" < state.mark <= rows.mark
         self._revisit_at = "" if self._is_full else state.revisit_at
@@ -57,7 +57,7 @@ class Comparison:
             compared_ms=self._view.complete_ms,
             source=self._view.identity,
             mark=self._rows.mark,
-            closed_until=max(state.closed_until, self._rows.closed_until),
+            closed_until=max(state.closed_until, self._view.closed_until),
             revisit_at=self._revisit_at,
             settled=state.settled if self._revisit_at else state.generation,
         )
@@ -116,7 +116,7 @@ class Comparison:
 
     def _may_fall(self, at: At, last: OutboxItem, count: int, as_of: str | None) -> bool:
         """Whether a lower ``count`` is real. Only a running total has ``as_of``."""
-        if as_of is None and last.end > self._rows.closed_until:
+        if as_of is None and last.end > self._view.closed_until:
             return self._leave_open(last.end)  # the row has neither a result nor a running total
         if as_of is None and count < 0:
             return False  # a void was read before the result, which will change the row again

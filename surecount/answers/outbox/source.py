@@ -13,7 +13,7 @@ from surecount._util import clock
 from surecount.answers.outbox.state import ReaderState
 from surecount.answers.view import layout, migrations
 from surecount.answers.view.database import Database, UnavailableError
-from surecount.answers.view.entries import START
+from surecount.answers.view.entries import COUNT, END, LATE, START
 from surecount.answers.view.positions import Position, read_positions, read_running_positions
 from surecount.answers.view.publishing.rows import TableRows, digest
 from surecount.answers.view.snapshots import read_as_of
@@ -37,6 +37,7 @@ class ViewSource:
 
     - ``identity``: changes when the tables are replaced.
     - ``whole_from``: the view lacks outputs of the windows that start earlier, or has deleted these windows.
+    - ``closed_until``: the windows that end by then are closed.
     """
 
     def __init__(self, pipeline: Pipeline, aggregate: Aggregate, database: Database, connection: Connection) -> None:
@@ -59,6 +60,18 @@ class ViewSource:
             self.positions |= read_running_positions(connection, tables)
         self.identity = digest(database.identity(), tables_id, rows.entry.name, rows.incomplete_before)
         self.whole_from = max(rows.incomplete_before, rows.kept_since and self._window_at(ms_of(rows.kept_since)))
+        self.closed_until = self._last_partial_end(self.as_of.complete_until) or rows.closed_until
+
+    def _last_partial_end(self, by: str) -> str | None:
+        """The end of the newest window after ``rows.closed_until`` that has a result, and has ended ``by`` a time.
+
+        The view takes no partial result as a sign of a closed window, since a deploy may write one early. But after
+        a change of rules, all results of a month are partial, and its credits must not wait for the next month's end.
+        """
+        windows = self.tables.windows(self.rows.entry).c
+        first = self._window_at(ms_of(self.rows.closed_until) if self.rows.closed_until else 0)
+        ended = select(windows[END]).where(windows[START] >= first, windows[END] <= by, windows[COUNT] > windows[LATE])
+        return self.connection.scalar(ended.order_by(windows[START].desc()).limit(1))
 
     @property
     def offsets(self) -> dict[str, int]:
@@ -83,8 +96,8 @@ class ViewSource:
         return ReaderState(name, reader, uuid.uuid4().hex, since, shape, generation=generation, settled=generation)
 
     def _first_open_ms(self) -> int:
-        if self.rows.closed_until:
-            return ms_of(self.rows.closed_until)
+        if self.closed_until:
+            return ms_of(self.closed_until)
         if self.rows.entry.running is not None:
             oldest = self.connection.scalar(select(func.min(self.tables.running(self.rows.entry).c[START])))
             if oldest:
