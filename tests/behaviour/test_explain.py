@@ -16,6 +16,8 @@ from surecount.audit.records.times import format_rfc3339
 from surecount.client import Client
 from surecount.cluster.kafka import clients, topics
 from surecount.fates.records.events import Question
+from tests.simulation.meter import JANUARY
+from tests.simulation.owner import Owner
 
 HOUR = 3_600_000
 PIPELINE = """
@@ -110,3 +112,21 @@ def test_the_records_of_a_window_have_their_accounts_and_add_up(simulate):
     shown = run.command("explain", *asked, expect=1)
     assert f"Kafka has deleted the records of {clean}" in shown
     assert f"the records of {topic} until about 20" in shown
+
+
+def test_a_recount_still_decides_the_accounts_when_other_records_are_deleted(simulate):
+    owner = Owner(simulate, has_past=False)
+    owner.send(1)
+    owner.skip_to("2025-01-10")
+    owner.send(20, env="eu")
+    owner.upgrade('["live"]', '["live", "eu"]')
+    owner.skip_to("2025-02-03")
+    owner.command("recount", *JANUARY, "--reason", "a test", "--yes")
+    for deleted in clients.admin(owner.kafka).delete_records([TopicPartition("shop.in", 0, 1)]).values():
+        deleted.result(120)
+
+    answer = owner.ask("explain", "monthly", "--key", "customer=ada", *JANUARY, expect=1)
+    assert answer["verdict"] == "deleted"
+    assert [(one["account"], one["detail"]) for one in answer["records"]] == [
+        ("correction", "taken in by recount-1: a test")
+    ]

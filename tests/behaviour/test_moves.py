@@ -140,16 +140,40 @@ def test_an_event_with_copies_is_taken_out_once_also_after_a_recount(simulate):
     assert "counted → filtered: 1 record " in refused_deploy(owner)
 
 
-@MODES
-def test_moves_are_the_same_if_each_record_is_on_a_page_of_its_own(simulate, monkeypatch, ids):
-    owner = renamed(simulate, ids)
-    at_once, scan = refused_deploy(owner), KafkaLog.scan
+def page_singly(monkeypatch):
+    scan = KafkaLog.scan
 
     def singly(*arguments):
         return ([Run(at, [one])] for runs in scan(*arguments) for at, messages in runs for one in messages)
 
     monkeypatch.setattr(KafkaLog, "scan", singly)
     monkeypatch.setattr(paging, "PAGE_ROWS", 1)
+
+
+@pytest.mark.parametrize("ids", [INLINE, INGEST], ids=["inline", "ingest"])
+def test_copies_on_different_pages_leave_the_bill_and_return_to_it_once(simulate, monkeypatch, ids):
+    page_singly(monkeypatch)
+    owner = team(simulate, ids)
+    for _ in range(3):
+        owner.send(1, id="thrice", env="eu")
+    owner.edit(*WITH_EU)
+    deploy(owner)
+    owner.send(None, qty=300)
+    owner.edit(*RENAMED)
+    assert "counted → rejected" in refused_deploy(owner)
+    deploy(owner, "--accept", "takes_out")
+    assert owner.ask("audit")["balanced"]
+    owner.edit(*WITH_ALIAS)
+    deploy(owner)
+    assert open_rejects(owner) == 0
+    assert january(owner) == 301
+
+
+@MODES
+def test_moves_are_the_same_if_each_record_is_on_a_page_of_its_own(simulate, monkeypatch, ids):
+    owner = renamed(simulate, ids)
+    at_once = refused_deploy(owner)
+    page_singly(monkeypatch)
     assert re.findall("counted → .*", refused_deploy(owner)) == re.findall("counted → .*", at_once) != []
     deploy(owner, "--accept", "takes_out")
     owner.command("rejects dismiss", "--note", "test events", "--yes")

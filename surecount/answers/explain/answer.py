@@ -11,8 +11,8 @@ from typing import Any, get_args
 
 from surecount._util.wording import plural
 from surecount.answers.explain.deadline import Deadline
-from surecount.answers.explain.inquiry import Proof
 from surecount.answers.explain.listed import IsListed, Listed, time_text
+from surecount.answers.explain.proof import Proof
 from surecount.answers.explain.search import size
 from surecount.answers.explain.trail import Trail
 from surecount.audit.records.plans import AggregatePlan, plan

@@ -4,9 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
 from statistics import median_low
-from typing import Literal
 
 from confluent_kafka import Message
 
@@ -16,10 +14,10 @@ from surecount.answers.explain.balance import Balance
 from surecount.answers.explain.collecting import Choice, Collector
 from surecount.answers.explain.deletions import Lack, LostOutputs, of_records
 from surecount.answers.explain.lateness import tell_late
+from surecount.answers.explain.proof import Proof, outcome_of
 from surecount.answers.explain.reading import Gap, Moment, Reading
 from surecount.answers.explain.search import Interval, Intervals, Search, Steps, merged, within
 from surecount.answers.explain.written import Outputs, closed_end
-from surecount.audit.records.plans import AggregatePlan
 from surecount.audit.records.windows import windows_of
 from surecount.cluster.kafka.alignment import Run
 from surecount.cluster.kafka.needles import sift
@@ -64,30 +62,6 @@ _IS_UNLIKELY = """NOT EXISTS (
     FROM likely
     WHERE part_of(begin_place) = part_of(stories.origin) AND stories.origin BETWEEN begin_place AND end_place - 1
 )"""
-
-
-@dataclass(frozen=True)
-class Proof:
-    """The records of a question, and whether they add up to what was written.
-
-    ``table`` has the records, in its view ``listed``. Whoever gets a proof closes it.
-    ``verdict`` is ``open`` if only open windows have records. ``read`` has the offsets that were read of ``bounds``.
-    ``unreadable`` is the number of rejects among those whose key or event time cannot be read.
-    ``deleted_until`` has a time for the topics in ``deleted``. The statements of ``periods`` stand in for outputs.
-    """
-
-    table: FateTable = field(repr=False)
-    verdict: Literal["adds_up", "deleted", "differs", "open"]
-    why: str
-    deleted: list[Gap]
-    balance: Balance = field(repr=False)
-    plans: Sequence[AggregatePlan] = field(repr=False)
-    read: Intervals = field(repr=False)
-    bounds: Intervals = field(repr=False)
-    unreadable: int = 0
-    notes: Sequence[str] = ()
-    deleted_until: Mapping[str, int] = field(default_factory=dict)
-    periods: Sequence[str] = ()
 
 
 class Inquiry:
@@ -138,11 +112,13 @@ class Inquiry:
 
     def answer(self, *, everything: bool) -> Proof:
         """Read, compare, and widen."""
+        # 1. Most records are near the times of their windows. Corrections and the journal point to the others.
         self._read_likely(everything=everything)
         found = self._compare()
         if found.differences and not everything:
             self._read_hints()
             found = self._compare()
+        # 2. Read ever more, until the numbers agree or all is read.
         margin, is_last = self._steps.leaf, False
         while found.differences and not is_last:
             is_last = self._is_read(self._now.of([*self._needed(), *self._names.all]))
@@ -151,6 +127,7 @@ class Inquiry:
             margin *= _GROWTH
             self._widen(FOREVER if is_last else margin)
             found = self._compare()
+        # 3. Copies change no sum, so the balance does not show that some are missing.
         if self._topics.pipeline.source.remember is not None and self._read_sent_again():
             found = self._compare()
         if found.differences and self._recounts:  # the copy that a recount has chosen may have another key or time
@@ -393,29 +370,16 @@ class Inquiry:
         if lacks_fates(self.table):
             inputs += Lack([now.gap_in_list()])
             is_unlisted = self._database.has("FROM listed WHERE account = 'unknown'")
-        lack, is_replaced = inputs + outputs, lost.are_replaced
-        is_unexplained = (found.lacks and not inputs) or (found.exceeds and not outputs)
         notes = [*self._notes, *(f"{where} is no result or correction" for where in self._outputs.malformed[:5])]
         if raw := of_records(log, now, self._topics.raw.keys() - self._needed(), self._question):
             notes.append(f"duplicates and filtered records may be missing: Kafka has deleted {raw}")
         if lost.periods:
             names = ", ".join(close.name for close in lost.periods)
             notes.append(f"what was written is taken from the statement of {names}: Kafka has deleted {outputs}")
-        verdict: Literal["adds_up", "deleted", "differs", "open"]
-        # Deleted adjustments may change any figure, and so may deleted records whose voids Kafka has.
-        if (
-            found.differences
-            and not (outputs and not is_replaced)
-            and (is_unexplained or not (found.lacks or found.exceeds or outputs))
-        ):
-            verdict, why = "differs", "the records do not add up to what was written"
+        verdict, why = outcome_of(found, inputs, lost, is_unlisted=is_unlisted)
+        lack = inputs + outputs if verdict == "deleted" else Lack()
+        if verdict == "differs":  # a record with a far event time may have been in any deleted stretch
             lack = Lack([Gap(*one, begin) for one, (begin, _) in now.of(self._needed()).items() if begin])
-        elif found.differences or is_unlisted or (inputs and (found.open_groups or (outputs and not is_replaced))):
-            verdict, why = "deleted", f"records may be missing: Kafka has deleted {lack}"
-        elif found.open_groups and not found.closed_groups:
-            verdict, why, lack = "open", "the windows are open: nothing is written yet to compare with", Lack()
-        else:
-            verdict, why, lack = "adds_up", "the records add up to what was written", Lack()
         bounds = {partition: [whole] for partition, whole in self._now.bounds.items()}
         read = {one: some for one in bounds if (some := within(self._read.get(one, ()), bounds[one][0]))}
         return Proof(

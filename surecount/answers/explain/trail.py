@@ -9,7 +9,8 @@ from typing import Self
 from surecount._util.garbage import rare_garbage_collection
 from surecount.answers.explain import hinted
 from surecount.answers.explain.collecting import Choice, Collector
-from surecount.answers.explain.inquiry import Inquiry, Proof
+from surecount.answers.explain.inquiry import Inquiry
+from surecount.answers.explain.proof import Proof
 from surecount.answers.explain.reading import Gap, Moment, Reading
 from surecount.answers.explain.search import Intervals, Search, Steps, turns
 from surecount.audit.records.plans import Key

@@ -176,6 +176,7 @@ class FateTable:
         Call it between two passes, since it reads with the same consumer. Without it, each valid copy was kept.
         """
         database = self.database
+        # The job may since have read what it had not read at the last call.
         database.run(f"""
             CREATE OR REPLACE TABLE undecided AS
             SELECT place FROM records WHERE is_copy AND record >= {self._looked_up}
@@ -188,7 +189,7 @@ class FateTable:
             listed = np.array([place for (place,) in page], np.int64)
             for places in np.split(listed, np.flatnonzero(np.diff(listed >> OFFSET_BITS)) + 1):
                 codes = fates.of(self.places.position(int(places[0]))[:2], places & MAX_OFFSET)
-                rows = np.flatnonzero(codes != KEPT)
+                rows = np.flatnonzero(codes != KEPT)  # nearly all are kept, so only the others are stored
                 database.insert("dropped", len(rows), place=places[rows], code=codes[rows])
 
     def locate_cuts(self, counted: Offsets = _NO_OFFSETS, ingested: Offsets = _NO_OFFSETS) -> None:
@@ -201,7 +202,7 @@ class FateTable:
         """Make ``stories``, and with recounts ``rereads`` and ``chosen``. Locate the cuts first."""
         with self.database.guarded():
             self._values.flush()
-        if self._may_repeat:
+        if self._may_repeat:  # a record that was read twice would count twice
             self.database.run(
                 "DELETE FROM records WHERE record NOT IN (SELECT min(record) FROM records GROUP BY place, origin)"
             )

@@ -94,6 +94,7 @@ def read_again(
     A record with several rows comes several times. One that Kafka has deleted is left out. Raises SurecountError.
     """
     database, name = table.database, f"read_again_{next(_READINGS)}"
+    # A copy, since the caller may change the tables of the query while it takes the parts.
     database.run(f"CREATE TABLE {name} AS {query}")
     [total], done = database.row(f"SELECT count(*) FROM {name}"), 0
     for page in database.pages(f"FROM {name} ORDER BY 1", _READ_AT_ONCE):

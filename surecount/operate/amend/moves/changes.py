@@ -31,6 +31,7 @@ def compared(old: Plan, new: Plan, pairs: pa.RecordBatch) -> tuple[Bools, list[s
     before, after = _values(old, pairs, "old"), _values(new, pairs, "new")
     differs: Bools = pairs["has_other_time"].to_numpy(zero_copy_only=False)
     emptied: list[str | None] = [None] * len(pairs)
+    # Backwards, so that the first emptied field overwrites the others.
     for name in [name for name in before if name in after][::-1]:
         is_unequal = np.fromiter(map(ne, before[name], after[name]), bool, len(pairs))
         differs = differs | is_unequal

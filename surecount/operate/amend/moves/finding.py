@@ -99,6 +99,7 @@ class _Finder:
     def run(self) -> Moves:
         database, search = self._database, self._search
         self._add_givens()
+        # A record's move depends only on its own accounts, so each page is finished before the next one is read.
         for _ in self._booked_pages():
             database.run(comparison.PAIRS)
             self._compare_values()
@@ -107,6 +108,7 @@ class _Finder:
                 self._set_revived_aside()
             self._add_up("FROM moves")
             self._note_rejects()
+        # But a dismissed reject stays out if any page has a counted copy. That is rare, and worth a second pass.
         for _ in self._booked_pages() if database.has("FROM revived WHERE event_id IS NOT NULL") else ():
             database.run(comparison.NOTE_COPIES)
         self._add_up(comparison.REVIVED)
@@ -148,6 +150,7 @@ class _Finder:
             differs, emptied = compared(plans[was], plans[now], pairs)
             changes = pa.table({"pair": pairs["pair"], "emptied": pa.array(emptied, pa.string())}).filter(differs)
             database.insert("changes", len(changes), **changes.to_pydict())
+        # Sets of distinct values cannot be subtracted, so the recount must learn which ones may have changed.
         setless = [at for at, plan in enumerate(plans) if set_names(new[at]) - set_names(plan)]
         for number, key, start, end in database.rows(comparison.TOUCHED.format(setless=[-1, *setless])):
             plan = plans[number]
@@ -156,6 +159,7 @@ class _Finder:
                 self._moves.touch(Cell.of(plan.name, start, end, named))
 
     def _set_revived_aside(self) -> None:
+        # A dismissal names its rejects by a digest of their bytes, which the table does not keep.
         self._database.empty("suspects")
         for messages, rows in read_again(self._table, self._log, comparison.TAKEN_IN, lambda *_: None):
             for record, (place, time_ms, reason) in zip(self._as_rejects(messages), rows, strict=True):
