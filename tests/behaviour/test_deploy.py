@@ -109,7 +109,7 @@ def test_a_dry_run_says_how_the_numbers_move_and_changes_nothing(simulate):
     said = owner.command("deploy", "--dry-run")
     for text in ("source.where: ", "upgrade shop.aggregate", "restate monthly from 2025-02-01", "amount +400"):
         assert text in said, said
-    assert "upgrade` first" not in said
+    assert "deploy` first" not in said
     assert (owner.kinds(), [job.id for job in owner.cluster.running]) == before
 
 

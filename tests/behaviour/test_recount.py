@@ -159,7 +159,7 @@ def test_history_after_an_upgrade(simulate):
     text = run.file.read_text().replace(wrong, 'where = [{ field = "amount", not_one_of = [7] }]')
     more = 'max = ["amount"]\n[[aggregate]]\nname = "all"\nkey = []\nsum = ["amount"]\nwindow = "1 h"\n'
     run = changed(run, text + more)
-    assert "run `surecount upgrade` first" in run.command("recount", *bounds(*that_day), "--yes", expect=1)
+    assert "run `surecount deploy` first" in run.command("recount", *bounds(*that_day), "--yes", expect=1)
     assert f"surecount recount {run.file.name} --from TIME" in run.command("upgrade", "--yes")
     assert replay(run.pipeline).replayed.total() == 1
     send(run, ("partial", now + 1, 40), ("open", now + 2 * HOUR + 60_000, 2))

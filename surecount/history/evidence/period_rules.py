@@ -34,8 +34,8 @@ from surecount.model.config.generations import REBUILD
 from surecount.model.refusals import LEFT_OPEN, MIXED_RULES, NO_LEDGER, PARTIAL
 from surecount.model.spec import Spec
 
-_UPGRADE = "run `surecount upgrade PIPELINE` first"
-_DEPLOY = f"put the jobs' code beside the pipeline file, or {_UPGRADE}"
+_DEPLOY = "run `surecount deploy PIPELINE` first"
+_SAME_CODE = f"put the jobs' code beside the pipeline file, or {_DEPLOY}"
 
 
 class PeriodRules:
@@ -164,7 +164,7 @@ class PeriodRules:
         changed = [other for other in self._others if other.is_code_only]
         if self._has_other_code_here:
             if changed or not has_all_records or differs(self._with_present_code()):
-                yield Doubt(MIXED_RULES, "the jobs run other code than the pipeline file has beside it", _DEPLOY)
+                yield Doubt(MIXED_RULES, "the jobs run other code than the pipeline file has beside it", _SAME_CODE)
         elif changed and not has_all_records:
             what = "was counted by other code, and Kafka no longer has all records to compare"
             yield self._doubt(MIXED_RULES, changed, what)
@@ -224,7 +224,7 @@ class PeriodRules:
 
     def _doubt(self, code: str, others: Sequence[OtherRules], what: str) -> Doubt:
         if any(other.until_ms is None for other in others):
-            return Doubt(code, self._problem(others, what), _UPGRADE)
+            return Doubt(code, self._problem(others, what), _DEPLOY)
         spans = [self._whole_windows(other.span) for other in others]
         return Doubt(code, self._problem(others, what), recount_fix(spans, self._obstacle, self._period.zone))
 

@@ -69,7 +69,7 @@ from surecount.operate.amend.void_request import check_reason
 from surecount.operate.amend.weights import Weights
 
 _COMMITS = 4
-_UPGRADE = "run `surecount upgrade` first; `--dry-run` shows what the file would change"
+_DEPLOY = "run `surecount deploy` first; `--dry-run` shows what the file would change"
 
 
 @dataclass(frozen=True)
@@ -204,9 +204,9 @@ class _Attempt:
         if changes:
             message = f"{file.name} counts differently from the newest run ({'; '.join(changes)})"
             if not options.dry_run:
-                raise SurecountError(message, _UPGRADE, exit_code=1)
+                raise SurecountError(message, _DEPLOY, exit_code=1)
             if not options.precedes_upgrade:
-                self._note(f"{message}: a recount needs `surecount upgrade` first")
+                self._note(f"{message}: a recount needs `surecount deploy` first")
         # The windows have the bounds that the job gives them, whatever tzdata is installed here.
         self._zones = rules_in(self._runs.aggregate[-1], pipeline)
         pipeline = continuing(pipeline, self._runs.reading)

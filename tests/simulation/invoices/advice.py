@@ -14,7 +14,7 @@ _FILLED = {"PIPELINE": FILE, "TEXT": "as advised", "BACKUP": BACKUP}
 _ONLY_LOOK = ("acls", "explain", "jobs", "periods", "query", "snapshots")
 _ADVISERS = ("audit", "doctor", "status")
 """These change nothing, but may name a cure."""
-_ASK_FIRST = ("rebuild", "recount", "upgrade", "void")
+_ASK_FIRST = ("deploy", "rebuild", "recount", "upgrade", "void")
 _NEED = {"recount": "--from", "close": "--from", "journal": "--restore", "recover": BACKUP}
 """Without this word, a message only mentions the command."""
 _PART = re.compile(r"`surecount close PIPELINE --from (\S+) --to (\S+) --name NAME")

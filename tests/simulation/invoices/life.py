@@ -125,6 +125,7 @@ class Life:
         """An event of the month before, and copies of an event and of a void one."""
         if self.month > 1:
             self._producer.event(_noon(self.month - 1, 21) + len(self._records) * 60_000)
+            self.owner.has_old_stragglers |= self._world.now_ms > _noon(self.month, 1) + 31 * DAY
         if self.owner.rules.has_ids:
             void = [record for record in self._records if record.is_void]
             for record in (self._records[0], *void[:1]):

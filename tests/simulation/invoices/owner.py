@@ -25,10 +25,11 @@ _WAIT = ("--timeout", "30 s")
 
 
 class Owner(Terminal):
-    """Those who act on the pipeline set the two flags.
+    """Those who act on the pipeline set the flags.
 
     - ``is_truth_whole``: Kafka has all raw records, the journal and the statements.
     - ``may_be_refused``: something has changed, or was lost.
+    - ``has_old_stragglers``: an event has come after the job had dropped the users of its month.
     """
 
     def __init__(self, world: World, cluster: Cluster, rules: Rules, billing: Billing) -> None:
@@ -38,6 +39,7 @@ class Owner(Terminal):
         self._first_rules = rules
         """Those with which the current generation has begun."""
         self.is_truth_whole, self.may_be_refused = True, False
+        self.has_old_stragglers = False
         self._cures_left = 0
         self._under_way: list[tuple[str, ...]] = []
         self.write_files()
@@ -77,7 +79,7 @@ class Owner(Terminal):
                 tried.add(dismissal)  # the producer sends some junk each month
                 if self._follow(dismissal, accepts=accepts).code == 0:
                     continue
-            if not self.may_be_refused:
+            if not (self.may_be_refused or (self.has_old_stragglers and "lower_bound" in message)):
                 raise Fault("refused without a cause", f"{words[0]}: {message}")
             # This owner wants the new rules for all records, and the producer sends no dismissed reject again.
             if meant := [code for code in _MEANT if code in codes_in(message) and code not in words]:

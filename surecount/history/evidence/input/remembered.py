@@ -94,4 +94,4 @@ def of_lineages(
             yield Gap(until, f"{last.witness} has read {topic}, which is deleted or hidden", "", "unlisted", topic)
         else:
             why = f"{last.witness} has read {topic}, which the pipeline file no longer lists"
-            yield Gap(until, why, "list it again, and run `surecount upgrade`", "unlisted", topic)
+            yield Gap(until, why, "list it again, and run `surecount deploy`", "unlisted", topic)
