@@ -127,6 +127,7 @@ def test_a_recount_still_decides_the_accounts_when_other_records_are_deleted(sim
 
     answer = owner.ask("explain", "monthly", "--key", "customer=ada", *JANUARY, expect=1)
     assert answer["verdict"] == "deleted"
+    assert "until about 2025-01-10" in answer["summary"]
     assert [(one["account"], one["detail"]) for one in answer["records"]] == [
         ("correction", "taken in by recount-1: a test")
     ]

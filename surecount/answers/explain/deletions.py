@@ -52,13 +52,16 @@ def of_records(
     replays = {at: bounds for at, bounds in trimmed.items() if at[0] == now.topics.replay}
     if deleted_from(now.topics.pipeline, log, replays, now.journal, history).until < earliest:
         trimmed = {at: bounds for at, bounds in trimmed.items() if at not in replays}
-    firsts = {at: max(one.timestamp()[1] for one in sample) for at, sample in log.sample(trimmed).items()}
+    # Timestamps may be out of order, so the latest of a few decides. On a quiet topic, that one is too late to show.
+    samples = {at: [one.timestamp()[1] for one in sample] for at, sample in log.sample(trimmed).items()}
+    firsts = {at: max(times) for at, times in samples.items()}
     lack = Lack()
     for partition, (begin, _) in sorted(trimmed.items()):
         of_topic = max((ms for other, ms in firsts.items() if other[0] == partition[0]), default=FOREVER)
         if (first := firsts.get(partition, of_topic)) >= earliest or first <= 0:
             lack.gaps.append(Gap(*partition, begin))
-            lack.until |= {partition[0]: of_topic} if 0 < of_topic < FOREVER else {}
+            shown = max((times[0] for other, times in samples.items() if other[0] == partition[0]), default=0)
+            lack.until |= {partition[0]: shown} if shown > 0 else {}
     return lack
 
 

@@ -159,7 +159,8 @@ class Questions:
             return self._deletions.has_lost(INPUT, begin) and not self._desk.plan.is_followed
         if "may count again unseen" in unproven:
             is_searched = self._desk.plan.is_followed and not self._has_paused(begin - 32 * DAY)
-            return self._deletions.has_lost(INPUT, begin - 32 * DAY) and not is_searched
+            # Without subtotals, a command cannot know that a deleted stretch of time had no record.
+            return self._deletions.is_doubted(INPUT, begin - 32 * DAY) and not is_searched
         if "Kafka may have deleted outputs" in unproven:
             return self._deletions.has_lost(OUTPUTS, begin) and not self._desk.plan.is_followed
         return "unsettled" in accepted or self._deletions.is_doubted(EVIDENCE, begin)  # an entry of the journal
