@@ -22,6 +22,7 @@ from surecount._util.waiting import wait_until
 from surecount.cluster.flink.rest import Flink
 from surecount.cluster.flink.transactions import ask
 from surecount.cluster.kafka import topics
+from surecount.cluster.kafka.admin import Admin
 from surecount.cluster.kafka.grants import bindings, grant
 from surecount.cluster.kafka.rights import Right, Role, needed
 from surecount.cluster.kafka.security import password
@@ -159,6 +160,17 @@ def test_the_rights_are_sufficient_to_answer_for_a_number(stack: Stack, folder: 
         assert ("voided" if role == "explain" else "bob") in surecount(*command)
     surecount("view", "reader.json", "--once", "--accept", "unchecked")  # a reader may not list transactions
     assert "bob" in {row["customer"] for row in published(pipeline, "per_customer")}
+
+    reader = ("reader.json", "per_customer", "--reader", "billing")
+    take = ("outbox", "take", *reader, "--from", times[1], "--json")
+    assert "User:reader lacks Describe on topic shop.outboxes" in surecount(*take, expect=2)
+    grant(stack.kafka_as_admin, [one.right for one in needed(pipeline, ["outbox"])], "User:reader")
+    admin, topic = Admin(config.load(folder / "reader.json").kafka), pipeline.outbox_topic
+    wait_until(lambda: admin.topic_operations([topic])[topic] != set(), 120, "the rights of outbox")
+    batch = json.loads(surecount(*take))
+    assert sum(item["count"] for item in batch["items"] if item["key"] == {"customer": "bob"}) == 4
+    surecount("outbox", "ack", *reader, batch["batch"])
+    assert "billing" in surecount("outbox", "list", "shop.toml")
 
 
 def _reads_journal(pipeline: Pipeline) -> bool:
