@@ -203,7 +203,7 @@ def test_rows_do_not_move_to_the_name_of_a_table_with_other_rights(site):
 
 
 @pytest.mark.parametrize("view", ["postgres"], indirect=True)
-def test_both_rebuilds_refuse_before_they_start(simulate, postgres, view):
+def test_a_rebuild_with_another_key_refuses_before_it_starts(simulate, postgres, view):
     owner = Owner(simulate, has_past=False)
     owner.edit('store = "sqlite:///shop.db"', f'store = "{view["store"]}"\npassword_env = "{view["password_env"]}"')
     owner.command("view", "--once")
@@ -211,11 +211,11 @@ def test_both_rebuilds_refuse_before_they_start(simulate, postgres, view):
         connection.execute("CREATE POLICY own ON shop.monthly USING (customer = current_user)")
     owner.edit('key = ["customer"]', 'key = ["env"]')
 
-    refusals = [owner.refusal("view", "--rebuild")]
+    owner.command("view", "--rebuild")  # the view has the key of the job, and not that of the file
+    assert postgres.rows("SELECT policyname FROM pg_policies WHERE schemaname = 'shop'") == [("own",)]
     owner.set_generation(2)
-    refusals.append(owner.refusal(*REBUILD))
 
-    assert all("cannot keep the policy own of shop.monthly" in refusal for refusal in refusals)
+    assert "cannot keep the policy own of shop.monthly" in owner.refusal(*REBUILD)
     assert [job.graph.name for job in owner.cluster.running] == ["shop.aggregate"]
     assert postgres.rows("SELECT nspname FROM pg_namespace WHERE starts_with(nspname, 'shop~')") == []
 
