@@ -6,16 +6,13 @@ The signer only computes. With credentials in variables, a region, and the metad
 from __future__ import annotations
 
 import os
-import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from unittest.mock import patch
 
-from surecount.cluster.local import kafka
-from surecount.cluster.local.prerequisites import find_java
 from surecount.cluster.local.secure import ADMIN
 from tests.support import fetched
+from tests.support.brokers import with_class
 
 EXAMPLE = Path(__file__).parents[2] / "examples" / "msk"
 REGION = "eu-central-1"
@@ -46,9 +43,7 @@ with (folder / "issued").open("a") as file:
 @contextmanager
 def brokers(folder: Path) -> Iterator[dict[str, str]]:
     """Yield settings to add to those of ``oauth.brokers``. The stack has to start within the block."""
-    javac, source = find_java().resolve().with_name("javac"), Path(__file__).with_name("MskValidator.java")
-    subprocess.run([javac, "-proc:none", "-cp", ":".join(kafka._JARS), "-d", folder, source], check=True)
-    with patch.object(kafka, "_JARS", (*kafka._JARS, str(folder))):
+    with with_class(Path(__file__).with_name("MskValidator.java"), folder):
         yield {"listener.name.clients.oauthbearer.sasl.server.callback.handler.class": "MskValidator"}
 
 

@@ -107,6 +107,7 @@ def test_two_first_deploys_at_once_and_a_killed_one_give_the_true_bill(team):
     change = ("deploy", "--yes", "--from", "2025-01-01")
     assert team.attempt(*change, killed_at="submitting").returncode == -signal.SIGKILL
     team.succeed(*change)
+    team.send(f"{name}.in")  # the restored job has read only the replay, so its watermark is in January
     assert team.january() == 321
 
 

@@ -167,7 +167,7 @@ def test_the_rights_are_sufficient_to_answer_for_a_number(stack: Stack, folder: 
     grant(stack.kafka_as_admin, [one.right for one in needed(pipeline, ["outbox"])], "User:reader")
     admin, topic = Admin(config.load(folder / "reader.json").kafka), pipeline.outbox_topic
     wait_until(lambda: admin.topic_operations([topic])[topic] != set(), 120, "the rights of outbox")
-    batch = json.loads(surecount(*take))
+    batch = json.JSONDecoder().raw_decode(surecount(*take))[0]  # notes follow it
     assert sum(item["count"] for item in batch["items"] if item["key"] == {"customer": "bob"}) == 4
     surecount("outbox", "ack", *reader, batch["batch"])
     assert "billing" in surecount("outbox", "list", "shop.toml")

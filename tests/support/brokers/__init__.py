@@ -7,12 +7,14 @@ import subprocess
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
+from functools import partial
 from pathlib import Path
 from unittest.mock import patch
 
 import pytest
 
 from surecount._util.places import PROJECT
+from surecount.cluster.local import kafka
 from surecount.cluster.local.layout import BROKER_JARS
 from surecount.cluster.local.prerequisites import find_java
 
@@ -57,10 +59,16 @@ def tiered(folder: Path, version: str | None = None) -> Iterator[dict[str, str]]
 
 @contextmanager
 def _plugged_in(source: str, folder: Path, version: str | None) -> Iterator[None]:
-    jars = f"{older_jars(version) if version else BROKER_JARS}/*"
+    with with_class(_HERE / source, folder, older_jars(version) if version else BROKER_JARS):
+        yield
+
+
+@contextmanager
+def with_class(source: Path, folder: Path, jars: Path = BROKER_JARS) -> Iterator[None]:
+    """Compile a file into ``folder``. Brokers that start in this block have it, and the jars of the folder ``jars``."""
     javac = find_java().resolve().with_name("javac")
-    subprocess.run([javac, "-proc:none", "-cp", jars, "-d", folder, _HERE / source], check=True)
-    with patch("surecount.cluster.local.kafka._JARS", (jars, str(folder), str(_HERE))):
+    subprocess.run([javac, "-proc:none", "-cp", jars / "*", "-d", folder, source], check=True)
+    with patch.object(kafka, "java_command", partial(kafka.java_command, jars=[jars / "*", folder, _HERE])):
         yield
 
 
