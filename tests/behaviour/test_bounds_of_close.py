@@ -129,6 +129,12 @@ def test_a_period_without_rows_is_refused_and_its_name_stays_free(simulate):
     assert billed(meter) == 1
 
 
+def test_a_period_that_has_not_ended_is_refused_for_that_and_not_for_its_watermark(simulate):
+    meter = Meter(simulate)
+    meter.send(1)
+    assert "has not ended" in meter.refusal("close", *JANUARY, "--name", "jan")
+
+
 def test_a_period_is_refused_before_its_end_also_if_a_bounded_run_has_closed_its_windows(simulate):
     run = simulate(PIPELINE + KEPT)
 

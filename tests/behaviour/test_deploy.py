@@ -171,6 +171,16 @@ def test_only_rejects_that_the_new_rules_accept_cause_a_replay(simulate, ids):
     assert owner.close_february() == (501, 500)
 
 
+def test_a_replay_does_not_list_the_rejects_of_other_reasons(simulate):
+    owner = Owner(simulate, has_past=False)
+    owner.send("7")
+    owner.send(None)
+    owner.edit("[source]", "[source]\nlenient = true")
+    said = owner.command("deploy", "--yes")
+    assert "1 replayed" in said
+    assert "left out" not in said
+
+
 def test_from_now_restates_nothing_also_in_later_deploys(simulate):
     owner = Owner(simulate)
     owner.edit(*WITH_EU)

@@ -118,7 +118,8 @@ class Answers:
             "; ".join(
                 f"{one.breaker.reason}, since {one.breaker.since}" for one in self._members if one.breaker.reason
             ),
-            "deploy the pipeline if it is new, and start `surecount view PIPELINE`; or see `surecount doctor PIPELINE`",
+            "for a new pipeline, wait until `surecount serve PIPELINE` has filled its view; "
+            "otherwise see `surecount doctor PIPELINE`",
         )
 
     def _best(self, members: Sequence[_Member], work: Work) -> Answer | None:

@@ -23,6 +23,7 @@ from surecount.model.headers import (
 )
 from surecount.model.registry.schemas import RAW_TOPIC_HEADER
 
+NOT_CHOSEN = "not selected by --reason"
 ONLY_WHEN_NAMED = {
     reasons.BEYOND_HORIZON: "needs --reason: may be a copy of an old event",
     reasons.TOMBSTONE: "needs --reason: has no value to correct",
@@ -145,7 +146,7 @@ def check_fits(record: Record, topic: Topic, codec: str = "lz4") -> None:
 def check_chosen(reject: Reject, named: Collection[str]) -> None:
     """Raise LeftOutError unless a reject has one of the ``named`` reasons, or one that is replayed by default."""
     if named and reject.reason not in named:
-        raise LeftOutError("not selected by --reason")
+        raise LeftOutError(NOT_CHOSEN)
     if not named and reject.reason in ONLY_WHEN_NAMED:
         raise LeftOutError(ONLY_WHEN_NAMED[reject.reason])
 

@@ -14,6 +14,7 @@ from surecount.cluster.flink.run_ledger import TakenError
 from surecount.cluster.kafka import topic_plan
 from surecount.errors import SurecountError
 from surecount.fates.rejects.replay import replay
+from surecount.fates.rejects.targets import NOT_CHOSEN
 from surecount.feed.send import topic_plan as send_plan
 from surecount.history.cuts.aligned_cut import take_cut
 from surecount.history.defaults import with_ids_of_job
@@ -368,6 +369,9 @@ class _Deploy:
         if rejects.reasons:
             with self.observer.working("replaying rejects"):
                 done.replayed = replay(numbers.pipeline, [*rejects.reasons], history=numbers.history)
+            # The user has chosen no reasons, and the rejects of the others may have been replayed long ago.
+            for unchosen in [cause for cause in done.replayed.left_out if cause[1] == NOT_CHOSEN]:
+                del done.replayed.left_out[unchosen]
             self.observer.replayed(done.replayed)
         due = numbers.restatements(with_rejects=any(REJECTS in parts for _, parts in done.plan.restatements))
         if due and not is_rehearsed:

@@ -87,7 +87,7 @@ def warnings(query: Query, answer: Answer, jobs: Mapping[str, str] | None) -> It
         yield f"partial rows: {tally.partial_rows:,}; the aggregate or its rules have changed during their windows"
     if added := tally.rows_with_partial_measures:
         measures = ", ".join(map(visible, tally.partial_measures))
-        yield f"rows with partial measures: {added:,}; records from before an upgrade are not in {measures}"
+        yield f"rows with partial measures: {added:,}; {measures} may lack records from before an upgrade"
     yield from answer.notes
 
 

@@ -22,7 +22,7 @@ _OF_JUNK = re.compile(r"`surecount rejects list .*? if they are not to be billed
 _BRIDGE = re.compile(r'copy the .* without a zone and with window = "(.*?)" and anchor = "(.*?)"')
 _STEPS = re.compile(
     r"(?P<raises>raise `generation`)|`generation = (?P<number>\d+)`|`surecount (?P<command>[^`]+)`"
-    r"|(?P<earlier>first rebuild by the earlier rules)|(?P<waits>has open windows)"
+    r"|(?P<earlier>first rebuild by the earlier rules)|(?P<waits>has open windows|has not ended)"
 )
 
 

@@ -129,7 +129,7 @@ def test_a_window_with_a_partial_measure_is_closed_and_the_note_names_the_measur
     answer = Answers(pipeline).ask(query)
     assert answer.as_of.watermark == "2026-02-01T00:00:00.000Z"
     assert [*warnings(query, answer, None)] == [
-        "rows with partial measures: 1; records from before an upgrade are not in max.n"
+        "rows with partial measures: 1; max.n may lack records from before an upgrade"
     ]
     fill(pipeline, pipeline.view, encoded(output(full("ada", 0, 2), partial=True)))
     [row] = ask(pipeline, group_by=["day"])
