@@ -9,6 +9,8 @@ from itertools import count
 
 import pytest
 
+from surecount.cluster.kafka.refusals import NoBrokerError
+from surecount.history.journal.writing import InterruptedWriteError
 from tests.simulation.histories.rules import DAY
 from tests.simulation.meter import FORGETS, JANUARY
 from tests.simulation.owner import FEBRUARY, INGEST, INLINE, MODES, NO_IDS, REBUILD, Owner
@@ -144,6 +146,27 @@ def test_old_events_are_recounted_in_a_month_that_a_silent_partition_keeps_open(
     owner.rebuild()
 
     owner.skip_to("2025-02-04")
+    assert [row["sum"]["amount"] for row in owner.rows()] == [701]
+
+
+@pytest.mark.parametrize("error", [NoBrokerError, InterruptedWriteError])
+def test_a_rebuild_does_not_switch_if_kafka_fails_in_its_recount(simulate, monkeypatch, error):
+    def fail(*_):
+        raise error("Kafka is down", exit_code=1)
+
+    owner = Owner(simulate, f"{INLINE}\n{FORGETS}", has_past=False)
+    owner.send(1)
+    owner.skip_to("2025-02-04")
+    owner.set_generation(2)
+    assert owner.run.attempt(*REBUILD, kill_after_ms=6_000).killed
+    assert owner.cluster.settle()
+    owner.send(700, at="2025-01-02")
+
+    with monkeypatch.context() as patch:
+        patch.setattr("surecount.operate.amend.recount.recount", fail)
+        assert "Kafka is down" in owner.refusal(*REBUILD)
+    assert "rebuild" not in owner.kinds()
+    owner.rebuild()
     assert [row["sum"]["amount"] for row in owner.rows()] == [701]
 
 

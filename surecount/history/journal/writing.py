@@ -41,6 +41,10 @@ class OvertakenError(SurecountError):
         super().__init__(message, hint, exit_code=exit_code)
 
 
+class InterruptedWriteError(SurecountError):
+    """Kafka has failed while an entry was written. The journal may or may not have it."""
+
+
 class _TimedOutError(SurecountError):
     """Kafka has aborted a transaction for its age. It fences the producer then, as if another one had taken over."""
 
@@ -116,7 +120,7 @@ def _append(
             # Even then the commit may have been made. The next attempt finds it in the journal.
             raise OvertakenError(f"another command has taken over ({why})") from error
         outcome = "may have been written" if producer.is_undecided else "was not written"
-        raise SurecountError(f"{entry.id} {outcome}: {why}", _AGAIN, exit_code=1) from error
+        raise InterruptedWriteError(f"{entry.id} {outcome}: {why}", _AGAIN, exit_code=1) from error
 
 
 def take_over(pipeline: Pipeline) -> None:
@@ -208,4 +212,4 @@ class Transaction:
 
     def _check_deadline(self, why: str) -> None:
         if clock.monotonic() >= self._deadline:
-            raise SurecountError(f"gave up after {_PATIENCE_S:g} s: {why or 'no answer'}", _AGAIN, exit_code=1)
+            raise InterruptedWriteError(f"gave up after {_PATIENCE_S:g} s: {why or 'no answer'}", _AGAIN, exit_code=1)

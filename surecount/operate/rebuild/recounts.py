@@ -11,6 +11,9 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 
 from surecount._util import clock
+from surecount.cluster.flink.outages import OutageError
+from surecount.cluster.kafka.fetch_wait import NoAnswerError
+from surecount.cluster.kafka.refusals import NoBrokerError
 from surecount.engine.fields.times import to_rfc3339
 from surecount.engine.windowing import window_bounds
 from surecount.errors import SurecountError
@@ -18,7 +21,7 @@ from surecount.fates.rejects.of_period import Outstanding, outstanding
 from surecount.history.journal import advice
 from surecount.history.journal.entries import Cut, Recount, Span
 from surecount.history.journal.log import Journal
-from surecount.history.journal.writing import OvertakenError
+from surecount.history.journal.writing import InterruptedWriteError, OvertakenError
 from surecount.history.outputs.measures import LOWER_BOUND, UNSETTLED
 from surecount.history.periods.bounds import Period
 from surecount.history.periods.plain_rows import PlainBlock
@@ -30,6 +33,9 @@ from surecount.operate.amend.period_outputs import read_rows
 from surecount.operate.rebuild import cuts
 from surecount.operate.rebuild.causes import hull
 from surecount.operate.rebuild.jobs import Jobs
+
+_PASSING = (InterruptedWriteError, NoAnswerError, NoBrokerError, OutageError, OvertakenError)
+"""These are no refusals. The same rebuild can continue later, so it must not switch without the recount."""
 
 
 @dataclass(frozen=True)
@@ -150,7 +156,7 @@ class Recounts:
             try:
                 observer = recount.Observer(jobs.observer.note)
                 done = recount.recount(jobs.pipeline, jobs.file, jobs.flink, jobs.environment, options, observer)
-            except OvertakenError:
+            except _PASSING:
                 raise
             except SurecountError as error:
                 self.on_note(f"{', '.join(names)}: {reason} are not recounted: {error.message}")
