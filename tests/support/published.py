@@ -49,8 +49,10 @@ def differences(table, answered):
 
 
 def _as_answered(row):
-    """An answer is partial if one of its measures is, and has no terms for an average over no values."""
-    row = row | {"partial": any(value for name, value in row.items() if name.partition("_")[0] == "partial")}
+    """An answer is partial if one of its measures with a value is, and has no terms for an average over no values."""
+    marked = [name.removeprefix("partial_") for name, value in row.items() if value and name.startswith("partial_")]
+    values = (row.get(name.replace("avg_", "avg_count_", 1), True) for name in marked)
+    row = row | {"partial": row["partial"] or any(value is not None for value in values)}
     for field in [name.removeprefix("avg_count_") for name in row if name.startswith("avg_count_")]:
         if row[f"avg_count_{field}"] == 0 == row[f"avg_sum_{field}"]:
             row |= {f"avg_count_{field}": None, f"avg_sum_{field}": None}
