@@ -50,7 +50,8 @@ def test_an_old_void_does_not_make_close_read_all_since(meter, monkeypatch):
             assert close(meter, month)["audit"]["unproven"] == []
 
     for topic in ("shop.in", "shop.clean", "shop.results"):
-        assert read[11, topic] <= 1.2 * read[4, topic], read
+        # With so few records, one early month alone may be a fifth below the others.
+        assert read[11, topic] <= 1.2 * max(read[month, topic] for month in (3, 4, 5)), read
     assert read[11, "shop.in"]
 
 

@@ -157,7 +157,9 @@ class Model:
         return False
 
     def counts_everywhere(self, name: str) -> bool:
-        return all(name in self.counted[aggregate] for aggregate in self.rules.aggregates)
+        """In a window with a warning, the model may count what a replay has withheld."""
+        windows = {self.window(aggregate, self.events[name]) for aggregate in self.rules.aggregates}
+        return not windows & self.warned and all(name in self.counted[aggregate] for aggregate, _ in windows)
 
     def warn_of(self, names: Iterable[str]) -> None:
         self.warned |= {self.window(one, self.events[name]) for name in names for one in self.rules.aggregates}
