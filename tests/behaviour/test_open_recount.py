@@ -161,7 +161,7 @@ def test_a_new_price_applies_to_the_open_month(simulate, mode):
     meter.command("void", "--origin", "shop.in:0:0", "--reason", "a test", "--yes")
     assert meter.cents("--open") == {"ada": (2, 33), "bob": (1, 21)}
     meter.audit()
-    assert "open windows" in meter.command("close", *JANUARY, "--name", "jan", expect=1)
+    assert "has not ended" in meter.command("close", *JANUARY, "--name", "jan", expect=1)
 
     meter.end_month()
     assert meter.cents() == {"ada": (2, 33), "bob": (1, 21)}
