@@ -113,6 +113,14 @@ def test_a_broken_file_ends_only_a_service_that_has_never_run(simulate):
     assert "a-secret" not in note.read_text()
 
 
+def test_a_service_forgets_the_keep_and_the_publish_that_have_left_the_file(simulate):
+    owner = Publishing(simulate)
+    owner.edit(f'publish = "{TOPIC}"', f'publish = "{TOPIC}"\nkeep = "30 d"')
+    assert what_runs(owner).present().published == {"daily": TOPIC}
+    owner.edit(f'publish = "{TOPIC}"\nkeep = "30 d"', "")
+    assert {(one.keep, one.publish) for one in what_runs(owner).present().aggregate} == {(None, None)}
+
+
 def test_a_running_view_follows_a_deploy_and_not_the_edit_before_it(simulate):
     owner = Publishing(simulate, "")
     followed = what_runs(owner)
