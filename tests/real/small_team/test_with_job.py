@@ -27,6 +27,15 @@ def project(broker, tmp_path, request):
 
 
 def test_totals_are_exact_after_kills_of_each_process_and_of_all(project):
+    def wait_for_three_checkpoints():
+        """The prune keeps five. On a slow machine, these would otherwise be spread over all runs."""
+
+        def of_newest_run():
+            newest = max((project.folder / "data/checkpoints").glob("*/taskowned"), key=lambda one: one.stat().st_mtime)
+            return len([*newest.parent.glob("chk-*/_metadata")])
+
+        wait_until(lambda: of_newest_run() >= 3, PATIENCE_S, "three checkpoints", seen=of_newest_run)
+
     with project.serving(*WITH_JOB) as served:
         stack = Stack(served.directory)
         served.wait_for("job: deployed")
@@ -43,6 +52,7 @@ def test_totals_are_exact_after_kills_of_each_process_and_of_all(project):
             processes.kill(served.with_argument(attempt))
             served.wait_for("job: was killed by signal 9")
             served.wait_for(UNCHANGED)
+            wait_for_three_checkpoints()
 
             processes.kill(served.with_argument("surecount.cluster.local.supervisor"))
             served.wait_for(RESUMED)
@@ -53,6 +63,7 @@ def test_totals_are_exact_after_kills_of_each_process_and_of_all(project):
             served.start()
             served.wait_for(RESUMED)
             served.wait_until_counting()
+            wait_for_three_checkpoints()
 
             served.kill_all()
             served.start()
