@@ -166,7 +166,10 @@ def continue_and_check(shop: Shop) -> None:
 
 def continue_the_journal(shop: Shop) -> None:
     """Close the minute that had an unsettled void at the upgrade, and ask about the period that the release closed."""
-    shop.ask("close", FILE, "--from", time_of(T0 + MINUTE), "--to", time_of(T0 + 2 * MINUTE), "--name", "second")
+    minute = ("--from", time_of(T0 + MINUTE), "--to", time_of(T0 + 2 * MINUTE))
+    # The junk has no event time. As the changelog says, it now holds up the periods that began before it came.
+    shop.ask("rejects dismiss", FILE, *minute, "--note", "junk", "--yes")
+    shop.ask("close", FILE, *minute, "--name", "second")
     frozen = shop.version.json(shop.folder, "query", FILE, "sums", "--period", PERIOD)["rows"]
     assert sum(row["count"] for row in frozen) == len(shop.scenario.counted(CLOSED))
     later = shop.version.json(shop.folder, "query", FILE, "sums", "--period", PERIOD, "--adjustments")["totals"]
