@@ -71,7 +71,8 @@ class ViewSource:
         windows = self.tables.windows(self.rows.entry).c
         first = self._window_at(ms_of(self.rows.closed_until) if self.rows.closed_until else 0)
         ended = select(windows[END]).where(windows[START] >= first, windows[END] <= by, windows[COUNT] > windows[LATE])
-        return self.connection.scalar(ended.order_by(windows[START].desc()).limit(1))
+        end: str | None = self.connection.scalar(ended.order_by(windows[START].desc()).limit(1))
+        return end
 
     @property
     def offsets(self) -> dict[str, int]:
