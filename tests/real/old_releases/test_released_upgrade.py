@@ -167,9 +167,8 @@ def continue_and_check(shop: Shop) -> None:
 def continue_the_journal(shop: Shop) -> None:
     """Close the minute that had an unsettled void at the upgrade, and ask about the period that the release closed."""
     minute = ("--from", time_of(T0 + MINUTE), "--to", time_of(T0 + 2 * MINUTE))
-    # The junk has no event time. As the changelog says, it now holds up the periods that began before it came.
-    shop.ask("rejects dismiss", FILE, *minute, "--note", "junk", "--yes")
-    shop.ask("close", FILE, *minute, "--name", "second")
+    # The junk has no event time, so it holds up the periods that began before it came. Later steps need it open.
+    shop.ask("close", FILE, *minute, "--name", "second", "--accept", "open_rejects")
     frozen = shop.version.json(shop.folder, "query", FILE, "sums", "--period", PERIOD)["rows"]
     assert sum(row["count"] for row in frozen) == len(shop.scenario.counted(CLOSED))
     later = shop.version.json(shop.folder, "query", FILE, "sums", "--period", PERIOD, "--adjustments")["totals"]

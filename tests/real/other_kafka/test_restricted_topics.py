@@ -113,7 +113,7 @@ def test_topics_are_printed_then_created_and_altered(stack: Stack, tmp_path: Pat
         "plan.in": ("source", "differs"),
         "plan.clean": ("clean", "differs"),
         **{f"plan.{role}": (role, "missing") for role in ("replay", "results", "corrections", "rejects")},
-        **{f"plan.{role}": (role, "missing") for role in ("journal", "periods", "recounts", "sent-files")},
+        **{f"plan.{role}": (role, "missing") for role in ("journal", "periods", "recounts", "sent-files", "outboxes")},
     }
     assert before["plan.results"]["partitions"] == 2
     assert before["plan.results"]["config"]["max.message.bytes"] == str(1 << 20)
