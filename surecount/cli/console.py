@@ -231,8 +231,7 @@ class Bar:
         if self._progress.disable:
             [task] = self._progress.tasks
             of_total = "" if task.total is None else f" of {task.total:,.0f}"
-            count = f": {task.completed:,.0f}{of_total}" if task.completed or of_total else ""
-            steps.set(task.description + count)
+            steps.set(f"{task.description}: {task.completed:,.0f}{of_total}")
 
 
 @contextmanager

@@ -118,7 +118,7 @@ class Answers:
             "; ".join(
                 f"{one.breaker.reason}, since {one.breaker.since}" for one in self._members if one.breaker.reason
             ),
-            "for a new pipeline, wait until `surecount serve PIPELINE` has filled its view; "
+            "for a new pipeline, wait until `surecount serve PIPELINE` or `surecount view PIPELINE` has filled it; "
             "otherwise see `surecount doctor PIPELINE`",
         )
 

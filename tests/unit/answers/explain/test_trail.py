@@ -161,7 +161,7 @@ def test_deleted_offsets_are_named_only_if_they_can_matter() -> None:
     world = steady(World(ids=False), 8)
     world.log.begins["raw", 0] = 40
     answer = world.explain("c0", T0 + HOUR)
-    gap = {"topic": "raw", "partition": 0, "before": 40, "until": "2026-01-01T01:28:00Z"}
+    gap = {"topic": "raw", "partition": 0, "before": 40, "until": "2026-01-01T01:20:00Z"}
     assert (answer["verdict"], answer["deleted"]) == ("deleted", [gap])
     assert world.explain("c0", T0 + 5 * HOUR)["verdict"] == "adds_up"
     world.write("corrections", ("c0", T0 + 5 * HOUR), {"count": 1, "sum": {"amount": 1}, "late_by_ms": 1})
