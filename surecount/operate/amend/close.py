@@ -225,12 +225,12 @@ class Closer:
         cut = take()
         if cut.closed_until < period.end and is_about_to_show(self.pipeline, self.flink, period.end):
             cut = take()
-        check_over(period, clock.now_ms())
         # What waits for a stopped job may belong to the period, or close its windows.
         if waiting := [*backlogs(self.pipeline, self.flink)]:
             raise RefusedError("; ".join(waiting), _START)
         if cut.closed_until < period.end and (stopped := stopped_jobs(self.pipeline, self.flink)):
             raise RefusedError(f"period {period.name} has open windows, and {stopped[0].name} does not run", _START)
+        check_over(period, clock.now_ms())
         check_closed(self.pipeline, period, cut.closed_until)
         return cut
 
