@@ -53,7 +53,9 @@ def of_records(
     if deleted_from(now.topics.pipeline, log, replays, now.journal, history).until < earliest:
         trimmed = {at: bounds for at, bounds in trimmed.items() if at not in replays}
     # Timestamps may be out of order, so the latest of a few decides. On a quiet topic, that one is too late to show.
-    samples = {at: [one.timestamp()[1] for one in sample] for at, sample in log.sample(trimmed).items()}
+    samples = {}
+    for at, sample in log.sample(trimmed).items():
+        samples[at] = [record.timestamp()[1] for record in sample]
     firsts = {at: max(times) for at, times in samples.items()}
     lack = Lack()
     for partition, (begin, _) in sorted(trimmed.items()):

@@ -91,7 +91,9 @@ def with_rest_of(stored: Pipeline, present: Pipeline) -> Pipeline:
 def with_rest_of_aggregates(stored: Pipeline, present: Pipeline) -> Pipeline:
     """Give each aggregate the settings of its namesake in ``present`` that are never stored."""
     # A dump would leave out what is not set, so a `keep` that has left the file would still delete windows.
-    unstored = {one.name: {name: getattr(one, name) for name in NO_RULES} for one in present.aggregate}
+    unstored = {}
+    for namesake in present.aggregate:
+        unstored[namesake.name] = {setting: getattr(namesake, setting) for setting in NO_RULES}
     aggregates = [aggregate.model_copy(update=unstored.get(aggregate.name)) for aggregate in stored.aggregate]
     return stored.model_copy(update={"aggregate": aggregates})
 
